@@ -91,7 +91,7 @@ def test_missing_permission_to_query_locks_is_reported() -> None:
 
 
 @pytest.mark.parametrize("answer", [(503, code("SlowDown")), (500, code("InternalError"))])
-def test_a_busy_server_is_asked_again_and_one_that_is_not_reached_is_not(answer: tuple[int, bytes]) -> None:
+def test_a_busy_server_is_asked_again(answer: tuple[int, bytes]) -> None:
     server = Server(answer, (200, b""))
     with server.locks() as locks:
         for _ in range(2):
@@ -99,10 +99,14 @@ def test_a_busy_server_is_asked_again_and_one_that_is_not_reached_is_not(answer:
                 locks.refusal()
             assert isinstance(raised.value, errors.StorageBusy)
     assert len(server.asked) == 2
+
+
+def test_an_unreachable_server_is_not_mistaken_for_one_without_object_lock() -> None:
     (port,) = free_ports(1)
-    refusal = locks_at(f"http://127.0.0.1:{port}").refusal()
-    assert refusal is not None
-    assert isinstance(refusal, errors.LockUnsupported)
+    locks = locks_at(f"http://127.0.0.1:{port}")
+    for _ in range(2):
+        with pytest.raises(errors.StorageUnreachable):
+            locks.refusal()
 
 
 def test_nothing_is_put_where_the_answer_for_one_object_speaks_of_no_lock() -> None:

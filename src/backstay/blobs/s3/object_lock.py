@@ -47,9 +47,9 @@ class ObjectLocks:
         """Return the error that explains why objects cannot be locked (`LockUnsupported` or `StorageDenied`), or None
         if they can.
 
-        The result is cached. Servers without Object Lock respond to this request in many different ways, so any failure
-        is taken to mean that locks are unavailable, and other operations still work. The exception is a transient
-        failure, which raises `StorageBusy` and is not cached.
+        The result is cached. Servers without Object Lock respond to this request in many different ways, so an error
+        response is taken to mean that locks are unavailable, and other operations still work. If the server is busy or
+        unreachable, the error is raised and the next call tries again.
         """
         if not self._asked:
             self._refusal = self._find_refusal()
@@ -57,10 +57,7 @@ class ObjectLocks:
         return self._refusal
 
     def _find_refusal(self) -> errors.BackstayError | None:
-        try:
-            answer = self._requests.call("get_object_lock_configuration")
-        except errors.BackstayError as problem:
-            return self._unsupported(f"the server did not respond: {problem.why}")
+        answer = self._requests.call("get_object_lock_configuration")
         if answer.status in BUSY or answer.code == "InternalError":
             raise self._error(answer, "")
         configuration = answer.fields.get("ObjectLockConfiguration", {})
