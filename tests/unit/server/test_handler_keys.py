@@ -13,8 +13,10 @@ from backstay.server.calls.contract import COUNT_ONLY, KEYS_ONLY, PREV_KV, SORT_
 from backstay.server.calls.methods import Op
 from backstay.server.handler.request_decoder import request_of
 from backstay.server.handler.response_encoder import range_response
+from backstay.store import request_errors
+from backstay.store.request_errors import Refused
 from backstay.store.responses import RangeAnswer
-from tests.unit.server.served import CLUSTER, CONN, MEMBER, TERM, HandlerWithStore, grant_everything_to_root
+from tests.unit.server.served import CLUSTER, CONN, MEMBER, TERM, HandlerWithStore, NotingHost, grant_everything_to_root
 
 
 def update(key: bytes, mod_revision: int, value: bytes) -> rpc.TxnRequest:
@@ -224,6 +226,18 @@ def test_the_hash_at_a_physical_compaction_is_that_of_before() -> None:
     served.call(Op.COMPACT, rpc.CompactionRequest(revision=22, physical=True))
     after = rpc.HashKVResponse.FromString(served.call(Op.HASH_KV, asked))  # type: ignore[arg-type]
     assert (after.hash, after.compact_revision, after.hash_revision) == (before.hash, before.compact_revision, 22)
+
+
+def test_hashkv_still_responds_after_an_overloaded_physical_compaction(monkeypatch: pytest.MonkeyPatch) -> None:
+    def overloaded(*_: object) -> None:
+        raise Refused(request_errors.TOO_MANY_REQUESTS)
+
+    served = HandlerWithStore()
+    served.put(b"a", b"1")
+    with monkeypatch.context() as patch:
+        patch.setattr(NotingHost, "in_background", overloaded)
+        served.call(Op.COMPACT, rpc.CompactionRequest(revision=2, physical=True))
+    assert served.call(Op.HASH_KV, rpc.HashKVRequest(revision=2)) is not None
 
 
 def test_the_hash_at_the_compaction_of_an_emptied_store_is_that_of_etcd() -> None:

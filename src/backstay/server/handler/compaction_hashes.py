@@ -6,6 +6,7 @@ to finish.
 """
 
 from collections.abc import Callable
+from contextlib import suppress
 
 from backstay.errors import FormatError
 from backstay.formats.hashkv import HashKV
@@ -49,10 +50,8 @@ class CompactionHashes:
     def compute_if_idle(self, context: HandlerContext, revision: int, compacted: Revision) -> None:
         """Call `compute`, unless another hash is being computed or too much background work is queued."""
         if not self._under_way:
-            try:
+            with suppress(Refused):
                 self.compute(context, revision, compacted)
-            except Refused:
-                del self._under_way[revision]
 
     def compute(self, context: HandlerContext, revision: int, compacted: Revision, *done: Done) -> None:
         """Compute the hash of the current data on a background thread. `compacted` is the previous compact revision.
@@ -70,8 +69,8 @@ class CompactionHashes:
                 return
             context.post(lambda: self._note(hashed))
 
-        self._under_way.setdefault(revision, []).extend(done)
         context.hosting.in_background(work)
+        self._under_way.setdefault(revision, []).extend(done)
 
     def _note(self, hashed: HashKV) -> None:
         self._by_revision[hashed.revision] = hashed
