@@ -237,7 +237,7 @@ class Authenticate(Message):
 
 @dataclass(frozen=True, slots=True)
 class AuthStatus(Message):
-    """Ask whether access control is on; changes nothing."""
+    """Ask whether access control is on (read-only)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -266,7 +266,7 @@ class UserDelete(Message):
 
 @dataclass(frozen=True, slots=True)
 class UserGet(Message):
-    """Read one user; changes nothing."""
+    """Read one user (read-only)."""
 
     name: str = ""
 
@@ -298,12 +298,12 @@ class UserRevokeRole(Message):
 
 @dataclass(frozen=True, slots=True)
 class UserList(Message):
-    """List users; changes nothing."""
+    """List users (read-only)."""
 
 
 @dataclass(frozen=True, slots=True)
 class RoleList(Message):
-    """List roles; changes nothing."""
+    """List roles (read-only)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -322,7 +322,7 @@ class RoleDelete(Message):
 
 @dataclass(frozen=True, slots=True)
 class RoleGet(Message):
-    """Read one role; changes nothing."""
+    """Read one role (read-only)."""
 
     role: str = ""
 
@@ -386,7 +386,7 @@ class DowngradeInfoSet(Message):
 
 @dataclass(frozen=True, slots=True)
 class DowngradeVersionTest(Message):
-    """Used only by etcd's own tests; changes nothing."""
+    """Used only by etcd's own tests; has no effect."""
 
     version: str = ""
 

@@ -1,4 +1,4 @@
-"""Simulated kubectl that supports get, apply, create, replace, delete and api-resources for the objects in the lab's etcd.
+"""Simulated kubectl that supports get, apply, create, replace and delete for the objects in the lab's etcd.
 
 It works while the lab's API server is ready, and uses that server's flags, certificate and encryption. It is not a full
 kubectl: there are no controllers, so a Deployment creates no pods here, and no defaults are filled in.
@@ -58,7 +58,7 @@ def main(arguments: list[str]) -> int:
         return 1
     verb = next(iter(_parsed(arguments)[1]), "")
     if not verb or verb not in ("get", "delete", *_WRITES):
-        sys.stdout.write(f"{(__doc__ or '').partition('.')[0]}.\n")
+        sys.stdout.write(f"{__doc__}")
         return 0 if not verb or verb in ("help", "version") else 1
     scene = here.scene()
     try:
