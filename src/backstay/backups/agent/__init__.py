@@ -9,6 +9,8 @@
     report           checks the recorded history against the objectives, using `gaps`
     record_spool     records scheduled runs for the report
     destination      defines the interface of `repository_destination` and `plain_destination`
+    verification_rounds
+                     prepares and summarises the verifications that `repository_destination` runs
     copy_state       builds a destination's status from `repository_state` or `plain_state`
     journal          persists a host's state between runs
     metrics          exports Prometheus metrics

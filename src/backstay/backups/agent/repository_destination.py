@@ -24,11 +24,10 @@ from backstay.backups.agent.destination import (
     Verified,
 )
 from backstay.backups.agent.objectives import OVERDUE_AFTER, REBUILD_EVERY
+from backstay.backups.agent.verification_rounds import last_round, last_verifications, round_result, split_by_size
 from backstay.backups.create.host_state import WriterState
 from backstay.crypto.signatures import SigningKey
 from backstay.errors.findings import Finding, Severity
-from backstay.findings.backups import POINTS_DISPUTED
-from backstay.findings.repositories import NAME_SHARED
 from backstay.policy.retention.policy import Policy
 from backstay.policy.three_two_one import CopyStorage
 from backstay.repository.document_fields import FORMAT_1
@@ -41,7 +40,6 @@ from backstay.runtime.clock import Clock
 from backstay.runtime.workers import outcome
 from backstay.snapshot.verification_level import Level
 from backstay.telemetry import Progress, SilentProgress
-from backstay.text.plural import counted
 lazy from backstay.backups.agent.copy_state import Upkeep
 lazy from backstay.backups.agent.repository_state import (
     Heads,
@@ -72,7 +70,7 @@ lazy from backstay.history.key_loss import KeyCount
 lazy from backstay.history.repository_holds import hold_findings
 lazy from backstay.history.retained import gap_findings, released_backups
 lazy from backstay.history.spares import lineages_of_spares
-lazy from backstay.policy.verification import Checked, due, oldest
+lazy from backstay.policy.verification import due, oldest
 lazy from backstay.repository.archive.timeline import Timeline
 lazy from backstay.repository.notes.recipient_proofs import last_proven, read_proofs
 lazy from backstay.repository.notes.turns import TurnNotes
@@ -85,7 +83,6 @@ lazy from backstay.repository.notes.verification_results import (
 )
 lazy from backstay.repository.notes.write_offs import written_off
 lazy from backstay.repository.points.extra_backups import tagged_as_extra
-lazy from backstay.repository.points.name_conflicts import conflicting_clusters
 lazy from backstay.repository.record.segments import read_recent
 
 # Use type aliases so that the dataclasses do not trigger these lazy imports when they evaluate their annotations.
@@ -95,8 +92,6 @@ type _Settings = BackupSettings
 _log = logging.getLogger(__name__)
 REBUILT = str(Level.REBUILT)
 INTACT = str(Level.INTACT)
-_PART_BYTES = 1 << 30
-"""The number of bytes to verify before saving the results, so that an interrupted verification keeps most of its progress."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -274,7 +269,18 @@ class OpenRepositoryCopy:
         left = self._new_point if self._copy.expects_drill else ""
         verified, new_facts = self._verify_due(catalogue, facts, now, last, but=left)
         facts = (*facts, *new_facts)
-        check = self._check_result(verified, catalogue, wrong.disputed, facts, INTACT, now, last)
+        check = round_result(
+            self._repository,
+            verified,
+            catalogue,
+            wrong.disputed,
+            facts,
+            INTACT,
+            now,
+            last,
+            destination=self._copy.name,
+            cluster=self._copy.cluster,
+        )
         marked = RetentionResult() if left else self._mark_expired(catalogue, facts, self._state.signing_key(), now)
         lock_findings = self._extend_locks(self._points(catalogue), now)
         findings = (*check.findings, *marked.findings, *lock_findings, *lifecycle_findings(self._repository.store))
@@ -295,7 +301,7 @@ class OpenRepositoryCopy:
         """
         catalogue, facts = read_catalogue(self._repository), read_facts(self._repository)
         new = [point for point in self._points(catalogue) if point.id == check.left_to_drill]
-        is_proven = all(point.verified is not None for point in _last_verifications(new, facts, INTACT))
+        is_proven = all(point.verified is not None for point in last_verifications(new, facts, INTACT))
         verified = RepositoryVerification((), ()) if is_proven else self._verify(catalogue, new, Level.INTACT)
         facts = (*facts, *self._record_verification(verified, INTACT, now))
         marked = self._mark_expired(catalogue, facts, self._state.signing_key(), now)
@@ -306,7 +312,7 @@ class OpenRepositoryCopy:
             removed=marked.count,
             findings=tuple(dict.fromkeys((*check.findings, *verified.all_findings, *marked.findings))),
             levels=dict.fromkeys(LEVELS[: rank(INTACT) + 1], now) if is_intact else check.levels,
-            waiting_since=oldest(_last_verifications(self._points(catalogue), facts, INTACT)),
+            waiting_since=oldest(last_verifications(self._points(catalogue), facts, INTACT)),
             left_to_drill="",
         )
 
@@ -327,14 +333,14 @@ class OpenRepositoryCopy:
     ) -> tuple[RepositoryVerification, list[Fact]]:
         """Verify the backups that are new or due for verification, except the one with ID `but`, and record the results."""
         points = [point for point in self._points(catalogue) if point.id != but]
-        checked = _last_verifications(points, facts, INTACT)
+        checked = last_verifications(points, facts, INTACT)
         chosen = {point.id for point in checked if point.verified is None}
-        chosen.update(due(checked, now, within=self._copy.within, last_round=last or _last_round(facts, INTACT)))
+        chosen.update(due(checked, now, within=self._copy.within, last_round=last or last_round(facts, INTACT)))
         chosen.update(point.id for point in damaged_points(self._repository, points))
         _log.info("verifying %d of %d backups in %s", len(chosen), len(points), self._copy.name)
         results: list[RepositoryVerification] = []
         new_facts: list[Fact] = []
-        for part in _split_by_size([point for point in points if point.id in chosen]):
+        for part in split_by_size([point for point in points if point.id in chosen]):
             result = self._verify(catalogue, part, Level.INTACT)
             results.append(result)
             new_facts += self._record_verification(result, INTACT, now)
@@ -480,12 +486,23 @@ class OpenRepositoryCopy:
             rebuilt = self._test_restore(catalogue, points[-1])
             facts += self._record_verification(rebuilt, DRILLED if self._copy.tools.drill is not None else REBUILT, now)
         level = str(Level.AUTHENTIC)
-        checked = _last_verifications(points, facts, level)
-        chosen = set(due(checked, now, within=within, last_round=_last_round(facts[:-1] if rebuild else facts, level)))
+        checked = last_verifications(points, facts, level)
+        chosen = set(due(checked, now, within=within, last_round=last_round(facts[:-1] if rebuild else facts, level)))
         verified = self._verify(catalogue, [manifest for manifest in points if manifest.id in chosen], Level.AUTHENTIC)
         facts += self._record_verification(verified, level, now)
         disputed = self._wrong_marks(catalogue, facts, now).disputed
-        check = self._check_result(verified, catalogue, disputed, facts, level, now, None)
+        check = round_result(
+            self._repository,
+            verified,
+            catalogue,
+            disputed,
+            facts,
+            level,
+            now,
+            None,
+            destination=self._copy.name,
+            cluster=self._copy.cluster,
+        )
         levels = dict(check.levels)
         for point in rebuilt.points:
             if rank(point.level) >= rank(REBUILT):
@@ -646,74 +663,3 @@ class OpenRepositoryCopy:
             return []
         key = self._state.signing_key()
         return [store_verification(self._repository, verified, now, wanted, key, self._copy.tools.entropy)]
-
-    def _check_result(
-        self,
-        verified: RepositoryVerification,
-        catalogue: Catalogue,
-        disputed: Sequence[Manifest],
-        facts: Sequence[Fact],
-        level: str,
-        now: datetime,
-        last: datetime | None,
-    ) -> CheckResult:
-        since = last or now - REBUILD_EVERY
-        # Any host may mark backups that have expired under the retention policy. Other deletion marks are reported as
-        # disputed.
-        marks = (commit for lineage in catalogue.lineages for commit in lineage.states.marks.values())
-        marked = sum(commit.time >= since and commit.cluster == self._copy.cluster for commit in marks)
-        points = self._points(catalogue)
-        findings = [POINTS_DISPUTED.at(self._copy.name, _summary(disputed))] if disputed else []
-        if shared := conflicting_clusters(self._repository, points):
-            findings.append(NAME_SHARED.at(self._copy.name, shared))
-        reached = {point.level for point in verified.points}
-        best = max((rank(reached_level) for reached_level in reached), default=-1)
-        return CheckResult(
-            verified=len(verified.points),
-            findings=(*verified.all_findings, *findings),
-            levels={name: now for name in LEVELS[: best + 1]} if best >= rank(level) else {},
-            waiting_since=oldest(_last_verifications(points, facts, level)),
-            points=len(points),
-            disputed=len(disputed),
-            marked_since=max(0, marked - len(disputed)),
-        )
-
-
-def _split_by_size(points: Sequence[Manifest]) -> Iterator[list[Manifest]]:
-    """Split the backups into groups of about `_PART_BYTES` so that each group's results can be saved separately. At
-    least one group is always yielded.
-    """
-    part = list[Manifest]()
-    seen = set[str]()
-    size = 0
-    for point in points:
-        part.append(point)
-        size += sum(run.size for run in point.runs if run.name not in seen)
-        seen |= {run.name for run in point.runs}
-        if size >= _PART_BYTES:
-            yield part
-            part = []
-            seen = set()
-            size = 0
-    if part or not points:
-        yield part
-
-
-def _summary(points: Sequence[Manifest]) -> str:
-    """Format the number of backups and the ID of the first one."""
-    return f"{counted(len(points), 'backup')}: {points[0].id}{', ...' if len(points) > 1 else ''}"
-
-
-def _last_verifications(points: Sequence[Manifest], facts: Sequence[Fact], level: str) -> list[Checked]:
-    """Return each backup with the time at which it was last verified to at least `level`."""
-    last: dict[str, datetime] = {}
-    for fact in facts:
-        for point in fact.points:
-            if rank(point.level) >= rank(level):
-                last[point.point] = fact.time
-    return [Checked(id=manifest.id, made=manifest.time, verified=last.get(manifest.id)) for manifest in points]
-
-
-def _last_round(facts: Sequence[Fact], level: str) -> datetime | None:
-    rounds = [fact.time for fact in facts if any(rank(point.wanted) == rank(level) for point in fact.points)]
-    return max(rounds, default=None)
