@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from backstay import errors
-from backstay.backups.create.host_state import lock_file
+from backstay.backups.create.state_files import lock_file
 from backstay.durable import Disk, rewrite, translated, write_durable
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.suggest import advice

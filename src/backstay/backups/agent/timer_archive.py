@@ -30,7 +30,7 @@ from backstay.backups.archive.continuity import ForkError, HistoryEndsError, Oth
 from backstay.backups.archive.other_hosts import last_batch_after
 from backstay.backups.archive.root_backup import archive_directory, newest_root
 from backstay.backups.archive.status_files import ArchiveReport, put_report, read_reports
-from backstay.backups.create.host_state import lock_file
+from backstay.backups.create.state_files import lock_file
 from backstay.backups.room.spare_room import require_spare_room
 from backstay.durable.state_directory import StateDirectory
 from backstay.etcd.connection_options import ConnectionOptions

@@ -22,8 +22,9 @@ from backstay.backups.archive.spool import MOST_BYTES, Spool
 from backstay.backups.archive.uploader import Sender
 from backstay.backups.assessment.checks import changed_keys
 from backstay.backups.companions.paths import ENCRYPTION
-from backstay.backups.create.host_state import WriterState, lock_file
+from backstay.backups.create.host_state import WriterState
 from backstay.backups.create.settings import BackupOptions, BackupSettings
+from backstay.backups.create.state_files import lock_file
 from backstay.backups.create.trusted_key import trusted_key
 from backstay.backups.room.spare_room import require_spare_room
 from backstay.durable import translated

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.backups.archive.spool import Entry, Spool
-from backstay.backups.create.host_state import lock_file
+from backstay.backups.create.state_files import lock_file
 from backstay.repository.archive.batches import Batch
 from backstay.repository.archive.history import Archived
 from backstay.repository.points.writer_state import WriterMemory

@@ -26,7 +26,6 @@ is a full backup.
 """
 
 import contextlib
-import fcntl
 import hashlib
 import os
 import re
@@ -36,6 +35,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from backstay import errors
+from backstay.backups.create.state_files import DIRECTORY_MODE, StateFiles
 from backstay.blobs.interface import BlobStore
 from backstay.blobs.local import LocalStore
 from backstay.crypto.object_encryption import EpochId, EpochKey, ObjectClass
@@ -48,7 +48,6 @@ from backstay.repository.lineage.manifest import Manifest, RunReference
 from backstay.repository.repository import Entropy, Repository, new_epoch, trust_rolled_back
 from backstay.runtime import file_status
 lazy from backstay.durable import Disk, LocalDisk, durable_file, rewrite, write_durable
-lazy from backstay.durable.git_trees import hide_from_git
 lazy from backstay.formats.deletion import MassDeletion
 lazy from backstay.history.last_backups import LastBackup, LastBackups
 lazy from backstay.repository.lineage.catalogue import Catalogue
@@ -71,7 +70,6 @@ _MARK = re.compile(rf"mark-[0-9]{{12}}-({object_names.SHA256})")
 _HOLD = re.compile(r"holds/[0-9a-f]{16}(-released-[0-9a-f]{8})?")
 _DOCUMENTS = "documents"
 _MOST_MARKS = 100
-_DIRECTORY_MODE = 0o700
 
 
 def furthest_point(state: Path, cluster: str) -> RememberedPoint | None:
@@ -92,12 +90,11 @@ def writer_states(state: Path) -> list[WriterState]:
     return [WriterState(state, name, LocalDisk()) for name in names if re.fullmatch(object_names.REPOSITORY, name)]
 
 
-class WriterState:
+class WriterState(StateFiles):
     """This host's state directory for one repository. `key` is a fallback for when the directory has no signing key."""
 
     def __init__(self, directory: Path, repository: str, disk: Disk, key: SigningKey | None = None) -> None:
-        self._directory = StateDirectory(directory).repository(repository)
-        self._disk = disk
+        super().__init__(StateDirectory(directory).repository(repository), disk)
         self._key = key
 
     @property
@@ -487,7 +484,7 @@ class WriterState:
         with contextlib.suppress(OSError, errors.BackstayError):  # A full disk must not prevent a backup.
             for name, data in repository.root_documents.items():
                 path = self._directory / _DOCUMENTS / name
-                path.parent.mkdir(exist_ok=True, mode=_DIRECTORY_MODE)
+                path.parent.mkdir(exist_ok=True, mode=DIRECTORY_MODE)
                 self._note(path, data.decode())
 
     def keep_holds(self, repository: Repository) -> None:
@@ -504,7 +501,7 @@ class WriterState:
                     if repository.trust.writer(read_document(data, name).key) is None:
                         continue
                     if name in stored:
-                        (directory / "holds").mkdir(parents=True, exist_ok=True, mode=_DIRECTORY_MODE)
+                        (directory / "holds").mkdir(parents=True, exist_ok=True, mode=DIRECTORY_MODE)
                         self._note(directory / name, data.decode())
                     else:
                         repository.store.put(name, data)
@@ -518,15 +515,6 @@ class WriterState:
             if old.name.startswith(f"seen-{manifest.lineage}-") and old.name < path.name:
                 self._remove(old)
 
-    def _note(self, path: Path, text: str) -> None:
-        """Write a small file unless it already exists. An agent and a maintenance process on the same host may write it
-        concurrently.
-        """
-        if file_status.exists(path):
-            return
-        with contextlib.suppress(errors.TargetExists):
-            write_durable(self._disk, path, text.encode())
-
     def _points(self, cluster: str) -> list[Path]:
         pattern = re.compile(rf"point-{re.escape(cluster)}-{object_names.LINEAGE}-[0-9]{{16}}")
         found = []
@@ -536,45 +524,6 @@ class WriterState:
                 # lineage.
                 found.append((path.stat().st_mtime_ns, path.name, path))
         return [path for _, _, path in sorted(found)]
-
-    def _files(self, pattern: re.Pattern[str]) -> list[Path]:
-        try:
-            return sorted(path for path in self._directory.iterdir() if pattern.fullmatch(path.name))
-        except FileNotFoundError:
-            return []
-        except OSError as problem:
-            raise self._unusable(self._directory, problem) from problem
-
-    def _read(self, path: Path) -> bytes | None:
-        try:
-            return path.read_bytes()
-        except FileNotFoundError:
-            return None
-        except OSError as problem:
-            raise self._unusable(path, problem) from problem
-
-    def _remove(self, path: Path) -> None:
-        try:
-            path.unlink(missing_ok=True)
-            self._disk.sync_directory(path.parent)
-        except OSError as problem:
-            raise self._unusable(path, problem) from problem
-
-    def _make(self) -> None:
-        try:
-            self._directory.parent.mkdir(parents=True, exist_ok=True, mode=_DIRECTORY_MODE)
-            self._directory.mkdir(exist_ok=True, mode=_DIRECTORY_MODE)
-            os.chmod(self._directory, _DIRECTORY_MODE)
-        except OSError as problem:
-            raise self._unusable(self._directory, problem) from problem
-        hide_from_git(self._disk, self._directory)
-
-    def _unusable(self, path: Path, problem: OSError) -> errors.BackstayError:
-        return errors.StateUnusable(
-            "the backstay state directory on this host cannot be read or written",
-            where=str(path),
-            why=problem.strerror or str(problem),
-        )
 
 
 class StateOfCopy(WriterState):
@@ -682,25 +631,3 @@ class StateOfCopy(WriterState):
 
 def _day_of(time: datetime) -> int:
     return int(f"{time.astimezone(UTC):%Y%m%d}")
-
-
-def lock_file(path: Path, *, waits: bool = False) -> int | None:
-    """Lock `path` and return a file descriptor that holds the lock until it is closed. Returns None if the file cannot
-    be opened, so that backups can continue.
-
-    Raises `RunAtWork` if another process holds the lock and `waits` is false.
-    """
-    try:
-        descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-    except OSError:
-        return None
-    try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | (0 if waits else fcntl.LOCK_NB))
-    except BlockingIOError:
-        os.close(descriptor)
-        raise errors.RunAtWork(
-            "another backstay process is already running for this cluster", where=str(path.parent)
-        ) from None
-    except OSError:
-        pass  # The file system does not support locks, so no other process can hold one.
-    return descriptor
