@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from backstay import errors
 from backstay.doctor import checks
 from backstay.doctor.diagnosis import Diagnosis, diagnose, run_checks
-from backstay.doctor.facts import LiveFacts
+from backstay.doctor.live_facts import LiveFacts
 from backstay.doctor.probes import members
 from backstay.doctor.probes.gather import Search, gather
 from backstay.doctor.repairs.steps import Machine, Restart

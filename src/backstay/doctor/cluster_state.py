@@ -3,7 +3,8 @@
 from collections.abc import Mapping
 from dataclasses import replace
 
-from backstay.doctor.facts import Answer, EarlierHistory, Facts, Peer, StoredFacts
+from backstay.doctor.facts import EarlierHistory, Facts, StoredFacts
+from backstay.doctor.live_facts import Answer, Peer
 from backstay.errors.unknown import Unknown, known
 from backstay.etcd.connection_options import Endpoint
 from backstay.formats.membership import Member

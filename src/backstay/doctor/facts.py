@@ -12,13 +12,13 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
+from backstay.doctor.live_facts import Answer, LiveFacts, Peer
 from backstay.doctor.vitals.history import Sample
 from backstay.doctor.vitals.member import Vitals
 from backstay.errors import BackstayError
 from backstay.errors.findings import Finding, Severity, worst
 from backstay.errors.unknown import Maybe, Unknown, known
 from backstay.etcd.connection_options import ConnectionOptions
-from backstay.etcd.messages.results import Member, MemberStatus
 from backstay.formats.membership import Member as StoredMember
 from backstay.history.last_backups import LastBackup
 from backstay.host import ClockState, Connection, DiskSpace, Listener, LockHolder, Process, UnitState
@@ -35,7 +35,6 @@ lazy from backstay.backups.restore.backup_files import BackupFacts, BackupFile
 lazy from backstay.cluster.certificates.inspect import CertificateFile
 lazy from backstay.cluster.peer_handshake import FailedHandshake
 lazy from backstay.doctor.saved_backup import SavedBackup
-lazy from backstay.etcd.health import EndpointHealth
 lazy from backstay.formats.wal import Metadata
 lazy from backstay.host.api_server_readiness import is_working
 lazy from backstay.host.container_exit import ContainerExit
@@ -56,87 +55,6 @@ _WITHOUT_KUBERNETES = (
     InstallationKind.SETTINGS_FILE,
     InstallationKind.MANUAL,
 )
-
-
-@dataclass(frozen=True, slots=True)
-class Answer:
-    """A member's response about itself and its cluster. `serves` is true if the member can serve linearizable reads,
-    which require quorum.
-    """
-
-    name: str
-    url: str
-    serves: bool
-    cluster_id: int
-    revision: int
-    raft_index: int
-    members: tuple[Member, ...]
-    member_id: int = 0
-    is_proxy: bool = False
-    """Whether the requests went through a proxy, which does not reveal the cluster's actual members."""
-
-    @property
-    def ids(self) -> frozenset[int]:
-        """The IDs of all members of the cluster."""
-        return frozenset(member.member_id for member in self.members)
-
-    @property
-    def names(self) -> tuple[str, ...]:
-        """The names of all members, in the form accepted by `--gone`."""
-        return tuple(member.name or hex_id(member.member_id) for member in self.members)
-
-    @property
-    def is_restored(self) -> bool:
-        """Whether the cluster was created by a restore. Otherwise the revision cannot exceed the Raft index, because
-        each revision requires a Raft log entry.
-        """
-        return self.raft_index < self.revision
-
-
-@dataclass(frozen=True, slots=True)
-class Peer:
-    """An etcd member on another host. `listens` is true if one of its ports accepts connections. `url` is empty if the
-    member accepts only local clients.
-    """
-
-    name: str
-    host: str
-    url: str
-    listens: bool
-    answer: Maybe[Answer]
-    is_unstarted: bool = False
-    peer_url: str = ""
-
-
-@dataclass(frozen=True, slots=True)
-class LiveFacts:
-    """The health of each member, and the responses from the endpoints that were specified or discovered on this host."""
-
-    healths: tuple[EndpointHealth, ...]
-    answers: tuple[Answer, ...] = ()
-    was_late: bool = False
-    """Whether all members responded, but only after several seconds."""
-
-    @property
-    def statuses(self) -> list[tuple[EndpointHealth, MemberStatus]]:
-        """The members that returned a status."""
-        return [(health, health.status) for health in self.healths if health.status is not None]
-
-    @property
-    def members(self) -> tuple[Member, ...]:
-        """The cluster's member list, or an empty tuple if no endpoint returned one."""
-        return self.answers[0].members if self.answers else ()
-
-    @property
-    def serves(self) -> bool:
-        """Whether any member serves linearizable reads."""
-        return any(health.problem is None for health, _ in self.statuses)
-
-    @property
-    def cut_off(self) -> list[EndpointHealth]:
-        """The voting members that have no leader while the rest of the cluster is serving requests."""
-        voters = ((health, status) for health, status in self.statuses if not status.is_learner)
-        return [health for health, status in voters if not status.leader] if self.serves else []
 
 
 class Part(Enum):

@@ -10,7 +10,8 @@ from pathlib import Path
 from typing import assert_never
 
 from backstay.doctor.cluster_state import state_of
-from backstay.doctor.facts import EarlierHistory, Facts, Part, Peer, Refusal, RestoreSource, StoredFacts
+from backstay.doctor.facts import EarlierHistory, Facts, Part, Refusal, RestoreSource, StoredFacts
+from backstay.doctor.live_facts import Peer
 from backstay.doctor.repairs.steps import Move, Repair
 from backstay.doctor.rule import Advice, Decision
 from backstay.doctor.service import DOCTOR, doctor_on, etcd_log, forbid_new_cluster, is_pod_address, restart_steps

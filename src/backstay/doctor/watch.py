@@ -11,7 +11,8 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.doctor.accepted_warnings import acceptable, is_accepted
-from backstay.doctor.facts import Facts, LiveFacts
+from backstay.doctor.facts import Facts
+from backstay.doctor.live_facts import LiveFacts
 from backstay.doctor.vitals.diagnosed_causes import diagnose_causes
 from backstay.doctor.vitals.episodes import Course
 from backstay.doctor.vitals.history import Sample, Sighting, WatchHistory, with_sample

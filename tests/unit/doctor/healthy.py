@@ -8,7 +8,8 @@ from typing import Any
 
 from backstay.backups.restore.backup_files import BackupFacts, BackupFile
 from backstay.cluster.certificates.inspect import CertificateFile
-from backstay.doctor.facts import Answer, ApiServerFacts, Facts, LiveFacts, Peer, PrivatePath
+from backstay.doctor.facts import ApiServerFacts, Facts, PrivatePath
+from backstay.doctor.live_facts import Answer, LiveFacts, Peer
 from backstay.errors.unknown import Unknown
 from backstay.etcd.connection_options import Credentials, Endpoint
 from backstay.etcd.health import EndpointHealth

@@ -8,7 +8,8 @@ import pytest
 
 from backstay.doctor import checks
 from backstay.doctor.diagnosis import Diagnosis, diagnose_with
-from backstay.doctor.facts import Answer, Facts, OtherEtcd, Peer
+from backstay.doctor.facts import Facts, OtherEtcd
+from backstay.doctor.live_facts import Answer, Peer
 from backstay.doctor.probes.members import compare_data
 from backstay.doctor.subjects import disk
 from backstay.errors.findings import Severity, worst

@@ -9,7 +9,8 @@ import pytest
 
 from backstay.doctor import checks
 from backstay.doctor.diagnosis import diagnose, run_checks
-from backstay.doctor.facts import BackupFacts, EarlierHistory, Facts, Peer
+from backstay.doctor.facts import BackupFacts, EarlierHistory, Facts
+from backstay.doctor.live_facts import Peer
 from backstay.etcd.messages.results import Alarm, AlarmType
 from backstay.host import UnitState
 from backstay.host.control_plane import KUBELET

@@ -13,7 +13,8 @@ import trustme
 from backstay import errors
 from backstay.backups.plain.file_names import record_name
 from backstay.backups.restore import backup_files
-from backstay.doctor.facts import Answer, EarlierHistory, LiveFacts
+from backstay.doctor.facts import EarlierHistory
+from backstay.doctor.live_facts import Answer, LiveFacts
 from backstay.doctor.probes.backups import earlier_history
 from backstay.etcd.messages.results import Header
 from backstay.history.fingerprint import Fingerprint

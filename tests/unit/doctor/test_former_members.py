@@ -7,7 +7,8 @@ import pytest
 from backstay.doctor import checks
 from backstay.doctor.cluster_state import members_of
 from backstay.doctor.diagnosis import diagnose_with
-from backstay.doctor.facts import Answer, History, Peer
+from backstay.doctor.facts import History
+from backstay.doctor.live_facts import Answer, Peer
 from backstay.doctor.subjects import releases
 from backstay.formats.membership import Member
 from backstay.verdict.state import ClusterState

@@ -10,7 +10,8 @@ from hypothesis import strategies as st
 from backstay import errors
 from backstay.doctor import checks
 from backstay.doctor.diagnosis import diagnose_with
-from backstay.doctor.facts import Facts, LiveFacts
+from backstay.doctor.facts import Facts
+from backstay.doctor.live_facts import LiveFacts
 from backstay.errors import BackstayError
 from backstay.etcd.connection_options import Endpoint
 from backstay.etcd.health import EndpointHealth

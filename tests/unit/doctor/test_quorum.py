@@ -2,7 +2,7 @@
 
 import pytest
 
-from backstay.doctor.facts import Peer
+from backstay.doctor.live_facts import Peer
 from backstay.doctor.subjects import quorum
 from tests.unit.doctor.healthy import facts, log_of, peer
 

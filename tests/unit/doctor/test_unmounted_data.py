@@ -7,7 +7,8 @@ import pytest
 
 from backstay.doctor import checks
 from backstay.doctor.diagnosis import diagnose_with
-from backstay.doctor.facts import Answer, Facts, Peer
+from backstay.doctor.facts import Facts
+from backstay.doctor.live_facts import Answer, Peer
 from backstay.etcd.messages.results import Member
 from backstay.host.discovery import Installation, InstallationKind
 from backstay.text.values import MemberId

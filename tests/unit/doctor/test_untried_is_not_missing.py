@@ -6,7 +6,8 @@ from pathlib import Path
 from backstay import errors
 from backstay.doctor import checks
 from backstay.doctor.diagnosis import diagnose_with
-from backstay.doctor.facts import Answer, Facts, Peer, StoredFacts
+from backstay.doctor.facts import Facts, StoredFacts
+from backstay.doctor.live_facts import Answer, Peer
 from backstay.doctor.subjects.data import DIRECTORY_NO_MEMBER
 from backstay.host import Process
 from tests.support.incidents.doctor_triggers import OTHER_URL, down, no_answer

@@ -18,7 +18,8 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from backstay.backups.folder.scan import has_snapshots
 from backstay.backups.folder.survey import Survey, survey, with_hashes_compared
 from backstay.backups.restore.backup_files import BackupFacts, BackupFile
-from backstay.doctor.facts import Answer, EarlierHistory, Facts, LargeKey, StoredFacts
+from backstay.doctor.facts import EarlierHistory, Facts, LargeKey, StoredFacts
+from backstay.doctor.live_facts import Answer
 from backstay.doctor.probes import store
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client

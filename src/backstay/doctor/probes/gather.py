@@ -11,7 +11,8 @@ from typing import Any, NamedTuple
 from backstay.backups.assessment.last_report import AssessmentReport
 from backstay.backups.restore import backup_files
 from backstay.doctor.cluster_state import state_of
-from backstay.doctor.facts import Facts, History, LiveFacts, Refusal, StoredFacts
+from backstay.doctor.facts import Facts, History, Refusal, StoredFacts
+from backstay.doctor.live_facts import LiveFacts
 from backstay.doctor.probes import (
     api_server,
     backups,

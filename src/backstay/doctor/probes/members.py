@@ -13,7 +13,8 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.cluster.port_probe import Reach, try_ports
-from backstay.doctor.facts import Answer, Facts, LiveFacts, OtherEtcd, Peer, StoredFacts
+from backstay.doctor.facts import Facts, OtherEtcd, StoredFacts
+from backstay.doctor.live_facts import Answer, LiveFacts, Peer
 from backstay.doctor.probes import machine
 from backstay.doctor.probes.deadline import Probes
 from backstay.errors import BackstayError

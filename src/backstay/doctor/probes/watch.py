@@ -9,7 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
-from backstay.doctor.facts import Facts, LiveFacts
+from backstay.doctor.facts import Facts
+from backstay.doctor.live_facts import LiveFacts
 from backstay.doctor.probes import machine, members, vitals
 from backstay.doctor.vitals.history import Sample
 from backstay.errors import BackstayError

@@ -4,7 +4,8 @@ from collections.abc import Iterator
 from statistics import median
 
 from backstay.cluster.port_probe import LOSS_ATTEMPTS
-from backstay.doctor.facts import Answer, Facts, Peer
+from backstay.doctor.facts import Facts
+from backstay.doctor.live_facts import Answer, Peer
 from backstay.doctor.sheet.cells import Cell, CellDraft, Row, quoted, seconds_text
 from backstay.doctor.vitals.episodes import REPEATS, Course
 from backstay.doctor.vitals.log_events import EventKind

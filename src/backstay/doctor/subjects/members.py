@@ -9,7 +9,8 @@ from itertools import combinations
 from backstay.doctor import recovery, service
 from backstay.doctor.chain import Link, Role
 from backstay.doctor.cluster_state import state_of
-from backstay.doctor.facts import Answer, EarlierHistory, Facts, StoredFacts
+from backstay.doctor.facts import EarlierHistory, Facts, StoredFacts
+from backstay.doctor.live_facts import Answer
 from backstay.doctor.repairs.steps import Promote, RemoveLearner, Repair, SetPeerUrls
 from backstay.doctor.rule import Advice, Decision, check, rule
 from backstay.errors.findings import Finding

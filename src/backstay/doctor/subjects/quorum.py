@@ -6,7 +6,8 @@ from dataclasses import replace
 from backstay.doctor import recovery, service
 from backstay.doctor.chain import Link, Role
 from backstay.doctor.cluster_state import state_of
-from backstay.doctor.facts import Facts, Peer, StoredFacts
+from backstay.doctor.facts import Facts, StoredFacts
+from backstay.doctor.live_facts import Peer
 from backstay.doctor.recovery import listed
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
 from backstay.doctor.subjects.process import REFUSALS
