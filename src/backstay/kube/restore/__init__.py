@@ -2,7 +2,7 @@
 server.
 
 * `planner` builds a `Plan` by classifying the source's objects as missing, unchanged or changed. It uses `selection`,
-  `conflicts`, `step_patches`, `service_addresses` and `former_uids`.
+  `conflicts`, `ownership`, `step_patches`, `service_addresses` and `former_uids`.
 * `storage_steps` plans PVCs and volume snapshots, using `volumes` and `snapshots`.
 * `additions` finds objects that exist only in the cluster, and `helm_releases` then removes partial Helm rollbacks from
   the plan.

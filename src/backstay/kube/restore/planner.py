@@ -4,7 +4,7 @@ A server-side dry run cannot replace this comparison, because the API server ret
 namespace.
 """
 
-from collections.abc import Iterable, Iterator, Set
+from collections.abc import Iterable, Set
 from contextlib import suppress
 
 from backstay import errors
@@ -23,7 +23,6 @@ from backstay.kube.export.references import (
     deleted_with,
     is_claim_of_a_replica,
     needs,
-    owners,
     pull_secrets,
     uses,
 )
@@ -51,9 +50,10 @@ from backstay.kube.restore.conflicts import (
 )
 from backstay.kube.restore.dependencies import Confinement
 from backstay.kube.restore.former_uids import note_former_uids
-from backstay.kube.restore.links import claim_of, link_patch
+from backstay.kube.restore.links import claim_of
 from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.order import rank
+from backstay.kube.restore.ownership import Ownership
 from backstay.kube.restore.recreated_objects import (
     is_extended_definition,
     keep_assigned_addresses,
@@ -79,8 +79,6 @@ from backstay.kube.volume_snapshots import (
 
 _IMPOSSIBLE = (Left.NOT_READ, Left.UNKNOWN, Left.REMOVED)
 _CLAIMS, _VOLUMES = "persistentvolumeclaims", "persistentvolumes"
-_ADOPTED = ("pods", "endpointslices.discovery.k8s.io")
-"""Resource types that the built-in controllers adopt by label, so their owner references do not need to be restored."""
 
 
 class Planner:
@@ -110,6 +108,7 @@ class Planner:
             is_other_cluster=is_other_cluster,
         )  # fmt: skip
         self.volumes = self._storage.volumes
+        self._ownership = Ownership(objects, living, wanted, stored=self.stored, is_undo=self._is_undo)
         self._confinement = Confinement(objects, living, served)
         self.context = ExportContext(
             exists=Names(objects, living.namespace).has,
@@ -144,7 +143,8 @@ class Planner:
         for obj in chosen:
             self._consider(obj)
         self._add_dependents(self._steps.values())
-        self._add_unfinished_relatives()
+        for relative in self._ownership.unfinished_relatives(self._steps):
+            self._consider(relative)
         while self._referred:
             needed = self._add_needed()
             # Also restore the other dependents of an added owner, so that it does not replace them with new ones.
@@ -167,7 +167,7 @@ class Planner:
         drop_surplus_pods(plan)
         plan.warnings += [*self._patcher.warnings(), *self._remedies.for_called_services(plan, self._called)]
         for step in plan.steps:
-            self._settle_links(step)
+            self._ownership.settle_links(step, self._steps)
             self._storage.report_deleted_data(step, self._steps)
         note_former_uids(plan.of(Action.CREATE))
         return plan
@@ -199,7 +199,7 @@ class Planner:
         step.why = NOT_RECREATED if step.is_awaited else "it was deleted during the restore"
         step.problem, step.was_missing, step.lacks_only_links = "", True, False
         step.is_created = step.is_done = False
-        step.owners = tuple(self._owners(step.identity, step.stored))
+        step.owners = tuple(self._ownership.owners_of(step.identity, step.stored))
         step.action = Action.CREATE
         if step.is_spared:
             step.problem = f"{step.why}, and the restore plan does not contain a patched version of the object"
@@ -273,21 +273,6 @@ class Planner:
             if (named := self.stored(reference)) is not None:
                 step = self._steps[reference] = Step(named.identity, Action.LEAVE, is_named=True)
                 step.leave_out("it is not selected by -n, -l or --missing-in", self._living.referred(reference))
-
-    def _add_unfinished_relatives(self) -> None:
-        """Add the owners of the selected objects, and those owners' other dependents, if an interrupted restore left
-        them unfinished.
-        """
-        ancestors: dict[Reference, KubernetesObject] = {}
-        waiting = [owner for step in self._steps.values() if step.was_deleted for _, owner in step.owners]
-        while waiting:
-            reference = waiting.pop()
-            if reference not in ancestors and reference not in self._steps and (obj := self.stored(reference)):
-                ancestors[reference] = obj
-                waiting += [owner for _, owner in self._owners(obj.identity, obj.json or {})]
-        for obj in (*ancestors.values(), *dependents(self._objects, self._wanted, ancestors)):
-            if is_unfinished(self._living.present(obj) or {}):
-                self._consider(obj)
 
     def _add_needed(self) -> list[Step]:
         """Add the dependencies that are missing from the cluster, may be missing their original disks, or were
@@ -425,7 +410,7 @@ class Planner:
 
     def _refer_to_needs(self, step: Step) -> None:
         identity, stored = step.identity, step.stored
-        step.owners = tuple(self._owners(identity, stored))
+        step.owners = tuple(self._ownership.owners_of(identity, stored))
         self._referred.update(dict.fromkeys(self._access.justified(step, needs(identity, stored))))
         self._refer_to_services(identity.group, stored)
         self._referred.update(dict.fromkeys(self._access.justified(step, uses(identity, stored))))
@@ -495,7 +480,7 @@ class Planner:
         identity, creator = step.identity, step.creator
         living = step.living = self._living.of(step)
         step.was_missing = is_gone(living)
-        step.owners = tuple(self._owners(identity, step.stored))
+        step.owners = tuple(self._ownership.owners_of(identity, step.stored))
         if self._was_edited(step):
             self._compare(step, may_overwrite=may_overwrite)
         elif why is Left.DATA:
@@ -526,7 +511,7 @@ class Planner:
                 # The backed-up object contains the original cluster's certificate, so only its controller may recreate
                 # it.
                 step.creator = Creator.ONLY_CONTROLLER
-            step.workload = self._workload(step)
+            step.workload = self._ownership.workload(step)
             if step.was_missing:
                 self._referred.update(
                     dict.fromkeys((*needs(identity, step.stored), *deleted_with(identity, step.stored)))
@@ -589,44 +574,12 @@ class Planner:
             self._dropped[reference] = drops
         return self._dropped[reference]
 
-    def _workload(self, step: Step) -> Reference | None:
-        """Return the workload that controls the pod's replica count, or None for static pods and for objects that are not pods."""
-        controller = controller_of(step.stored) if step.identity.group_resource == "pods" else {}
-        direct = next((reference for owner, reference in step.owners if owner is controller), None)
-        if direct is None or direct.kind == "Node":
-            return None
-        found = self.stored(direct)
-        above = controller_of(found.json if found is not None and direct.kind == "ReplicaSet" else None)
-        is_deployed = text(above, "kind") == "Deployment"
-        return direct._replace(kind="Deployment", name=text(above, "name")) if is_deployed else direct
-
     def _is_excluded(self, reference: Reference) -> bool:
         found = self.stored(reference)
         return found is not None and self._wanted.excluded.has(found.identity)
 
     def _stays_missing(self, reference: Reference) -> bool:
         return self._is_excluded(reference) and is_gone(self._living.referred(reference))
-
-    def _settle_links(self, step: Step) -> None:
-        """Plan to relink a surviving object to its restored owner or PVC."""
-        if step.action not in (Action.KEEP, Action.LEAVE) or step.left is Left.OF_POD:
-            return
-        is_adopted = step.identity.group_resource in _ADOPTED and step.creator is not Creator.NOBODY
-        step.owners = tuple(
-            (owner, reference)
-            for owner, reference in step.owners
-            if (planned := self._steps.get(reference)) is not None
-            and planned.is_expected
-            and planned.was_deleted
-            and not (is_adopted and is_of_kubernetes(reference.group))
-        )
-        if step.was_missing or step.problem or not step.living:
-            return
-        comes = any(self._steps[reference].action is Action.CREATE for _, reference in step.owners)
-        if comes or link_patch(step, step.living, self._living.referred):
-            step.action, step.why = Action.FINISH, "it must be relinked to its owner or PVC"
-            step.lacks_only_links = step.is_expected = True
-            step.workload = None
 
     def _make_body(self, step: Step) -> bool:
         """Build the step's request body. If the API server does not serve the object's type, defer or skip the step and
@@ -687,21 +640,6 @@ class Planner:
         found = self.stored(reference)
         is_aggregated = found is not None and any(called_services(reference.group, found.json or {}))
         return is_aggregated and is_gone(self._living.referred(reference))
-
-    def _owners(self, identity: Identity, stored: JsonObject) -> Iterator[tuple[JsonObject, Reference]]:
-        """Yield the object's owners that exist in the source.
-
-        When restoring from an undo file, which may not contain the owner, the live cluster is also checked.
-        """
-        for owner, references in owners(identity, stored):
-            for reference in references:
-                found, uid = self.stored(reference), text(owner, "uid")
-                known = found.json if found is not None else None
-                if known is None and self._is_undo:
-                    known = self._living.referred(reference)
-                if uid and text(known, "metadata", "uid") == uid:
-                    yield owner, reference
-                    break
 
     def _require(self, reference: Reference) -> Step | None:
         """Add a dependency to the plan and return its step, or None if it is excluded or not in the source."""
