@@ -61,6 +61,7 @@ def test_the_new_keys_open_all_backups_and_the_old_ones_open_and_grant_nothing(
     said = copies.replace()
     assert said.status == 0, said.err
     assert "any storage and host credentials" in said.out
+    assert "with the new keys and none with the old keys" in " ".join(said.out.split())
     assert {file.stat().st_mode & 0o777 for file in (copies.new_kit, copies.new_key)} == {0o600}
     copies.hosts.must("recipient", "test", "-i", copies.new_kit, "--root-key", copies.new_kit, host="laptop")
     copies.night()

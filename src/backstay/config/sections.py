@@ -333,7 +333,7 @@ def not_a_table(section: str, name: str, entry: object) -> Wrong:
     """Return the error for an entry that should be a table but is a single value, such as a bare repository location."""
     hint = f"start the table with the header [{section}.{name}]"
     if section == "repositories" and isinstance(entry, str) and "/" in entry:
-        hint += "and set location = ... under it"
+        hint += " and set location = ... under it"
     # Do not quote the value, because it may contain a password.
     what = "the value" if isinstance(entry, str) and "@" in entry else shown(entry)
     return Wrong(f"{what} is not a table", f"a table [{section}.NAME]", hint)

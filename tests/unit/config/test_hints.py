@@ -42,7 +42,7 @@ def answers(text: str) -> str:
         (REPOSITORY + CLUSTER.replace('"production"', '"gold"'), 'use the "production" tier'),
         (REPOSITORY + 'secret_access_key = "x"', "AWS_SECRET_ACCESS_KEY"),
         ('[repositories.far]\nlocation = "etcd-backups"', '"s3://etcd-backups" if it is a bucket'),
-        ('[repositories]\nnear = "/srv/backups"', "set location = ... under it"),
+        ('[repositories]\nnear = "/srv/backups"', "[repositories.near] and set location = ... under it"),
         (CLUSTER.replace("[clusters.eu]", '[clusters]\nname = "eu"'), "use the header [clusters.eu]"),
         (CLUSTER.replace("clusters.eu", "clusters.eu.example.org"), '[clusters."eu.example.org"]'),
         ('alert = { mail = "ops@example.org" }', "use a string or a list"),

@@ -163,7 +163,7 @@ def _result_text(plan: ReplacementPlan, results: Mapping[str, Replaced], *, is_c
         )
     if is_complete:
         rows.append(
-            ("Backups", "all can be decrypted with the new keys" + ("" if versioned else "and none with the old keys"))
+            ("Backups", "all can be decrypted with the new keys" + ("" if versioned else " and none with the old keys"))
         )
     rows += [("Other recipients", ", ".join(plan.other_readers) or "none"), ("Trusted hosts", ", ".join(plan.hosts))]
     parts = [pairs(rows), f"Anyone who had the old keys can still access:\n{bullets(stays)}"]

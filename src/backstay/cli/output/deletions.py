@@ -35,7 +35,7 @@ def largest_deletions(clusters: Sequence[ClusterStatus]) -> Iterator[str]:
     for cluster in clusters:
         if cluster.deletions is not None and cluster.deletions.listed:
             largest, *others = cluster.deletions.listed
-            more = f"and {len(others)} more" if others else ""
+            more = f" and {len(others)} more" if others else ""
             yield f"{cluster.label}: DELETED: {largest.what}{more}"
 
 

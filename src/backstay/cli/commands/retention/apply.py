@@ -69,7 +69,7 @@ def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str
             state.remember_marks(apply(opened, plan, state.maintaining_key(), now=now).manifests)
     word = "Would mark" if call.dry_run else "Marked"
     count, fading = len(plan.decision.drop), len(plan.remove_history_of)
-    faded = f"and {'would drop' if call.dry_run else 'dropped'} the revision history of {fading}" if fading else ""
+    faded = f" and {'would drop' if call.dry_run else 'dropped'} the revision history of {fading}" if fading else ""
     call.show(
         {**as_plain(plan, policy_source), "changed": not call.dry_run and count + fading > 0},
         lambda: f"{as_text(plan, policy_source, verbose=call.reporting.verbose)}\n{word} {count} backups{faded}",
