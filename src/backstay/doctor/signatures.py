@@ -108,7 +108,7 @@ class Signature:
     """
 
     proves: FindingKind
-    contains_phrase: tuple[str, ...]
+    phrases: tuple[str, ...]
     remedy: str = ""
     beside: tuple[str, ...] = ()
     applies: Callable[[Facts], object] = _always

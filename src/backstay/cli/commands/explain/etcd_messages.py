@@ -22,7 +22,7 @@ class Message(NamedTuple):
     matches any text.
     """
 
-    contains_phrase: tuple[str, ...]
+    phrases: tuple[str, ...]
     means: str
     proof: str
     fix: str

@@ -99,7 +99,7 @@ _PATH = click.Path(path_type=Path, readable=False)
 )
 @click.option(
     "--look",
-    "looks",
+    "inspects",
     is_flag=True,
     help="Print a summary of this host's etcd data, to be passed to another host with --seen for comparison.",
 )
