@@ -12,9 +12,9 @@ from contextlib import suppress
 from pathlib import Path
 
 from backstay import errors
-from backstay.durable.atomic_write import rewrite
 from backstay.durable.disk import Disk
 from backstay.durable.shared_memory import private_directory
+lazy from backstay.durable.atomic_write import rewrite
 
 _MODE = 0o600
 

@@ -17,6 +17,9 @@ lazy from backstay.crypto.recovery_kit import RecoveryKit, read_kit
 lazy from backstay.repository.trust.update import require_root
 lazy from backstay.resolve.key_files import is_lasting
 
+# Aliases keep dataclass annotations from triggering the lazy imports.
+type _RecoveryKit = RecoveryKit
+
 KIT_FILE = "recovery-kit.txt"
 OPERATOR_FILE = "operator.key"
 NEW_KEYS = "new-keys"
@@ -27,7 +30,7 @@ class KitFile(NamedTuple):
     """A recovery kit and the file or pipe from which it was read. `locations` contains the repositories listed in the kit."""
 
     path: Path
-    keys: RecoveryKit
+    keys: _RecoveryKit
     locations: tuple[str, ...] = ()
 
 

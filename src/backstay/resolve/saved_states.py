@@ -5,10 +5,8 @@ off a backup.
 from collections.abc import Collection, Sequence
 from functools import partial
 
-from backstay.backups.deletions.last_states import with_last_states
 from backstay.backups.deletions.log import Deletion, SavedState
 from backstay.backups.deletions.scanner import read_log
-from backstay.backups.plain.notes import Notes
 from backstay.config.model import Cluster, Form, RepositoryEntry
 from backstay.errors.findings import Finding
 from backstay.history.events import find_events
@@ -17,6 +15,8 @@ from backstay.repository.notes.write_offs import written_off
 from backstay.resolve.repositories import Access, opened_repository, opened_store
 from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import SilentReporter
+lazy from backstay.backups.deletions.last_states import with_last_states
+lazy from backstay.backups.plain.notes import Notes
 
 _ANSWER_SECONDS = 10.0
 

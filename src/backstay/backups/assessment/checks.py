@@ -22,13 +22,16 @@ lazy from backstay.repository.points.companions import CompanionFile, CompanionS
 lazy from backstay.snapshot.opened import OpenedStore
 lazy from backstay.snapshot.restore.source_check import find_kubernetes_prefix
 
+# Aliases keep dataclass annotations from triggering the lazy imports.
+type _CompanionSet = CompanionSet
+
 _KEYS = (ENCRYPTION, TOKEN, PKI)
 
 
 class Assessed(NamedTuple):
     """The control-plane files to store, and the assessment of a backup that includes them."""
 
-    companions: CompanionSet | None
+    companions: _CompanionSet | None
     assessment: Assessment
     report: AssessmentReport
 

@@ -11,12 +11,12 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.backups.archive.watch import Watch
-from backstay.etcd.change_stream import FIRST_KEY
 from backstay.etcd.client import Client
 from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES
 from backstay.formats.mvcc import decode_key_value
 from backstay.repository.records import StoredRecord
+lazy from backstay.backups.archive.watch import Watch
+lazy from backstay.etcd.change_stream import FIRST_KEY
 
 _HEARTBEATS = tuple(prefix + name for prefix in KUBERNETES_PREFIXES for name in (b"leases/", b"events/"))
 """The key prefixes of Leases and Events, which account for most changes and are irrelevant to deletion detection."""

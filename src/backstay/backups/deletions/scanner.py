@@ -12,7 +12,6 @@ from pathlib import Path
 from backstay import errors
 from backstay.durable import LocalDisk, rewrite
 from backstay.durable.state_directory import StateDirectory
-from backstay.formats.deletion_timestamp import deletion_time, field_managers, is_terminating
 from backstay.history.last_backups import LastBackup, all_last_backups, last_regular
 from backstay.policy.key_loss import PAUSE_SECONDS
 from backstay.policy.retention.policy import EXTRA_KEPT
@@ -32,6 +31,7 @@ lazy from backstay.backups.deletions.inventory import (
 )
 lazy from backstay.backups.deletions.log import MANY_KEYS, Deletion, DeletionLog, Fall
 lazy from backstay.etcd.client import Client
+lazy from backstay.formats.deletion_timestamp import deletion_time, field_managers, is_terminating
 lazy from backstay.formats.mvcc import Record
 lazy from backstay.history.fingerprint import KeyTable, is_counted, key_hash
 lazy from backstay.repository.records import StoredRecord
