@@ -54,10 +54,13 @@ def save_replaced(plan: Plan, objects: Objects, living: Living, file: Path, disk
 
 def saved_objects(directory: Path) -> Iterator[tuple[Path, list[JsonObject]]]:
     """Yield the readable undo files in `directory` with their objects, newest first according to the timestamps in their names."""
-    with suppress(BackstayError, OSError, ValueError):
+    with suppress(BackstayError, OSError):
         for file in sorted(file_status.glob(directory, "[0-9]*.db"), reverse=True):
-            with open_direct(str(file)) as source:
-                saved = [json.loads(item.value) for item in source.items(Selection(b"/"))]
+            try:
+                with open_direct(str(file)) as source:
+                    saved = [json.loads(item.value) for item in source.items(Selection(b"/"))]
+            except BackstayError, OSError, ValueError:
+                continue
             yield file, saved
 
 
