@@ -263,7 +263,7 @@ impl Inspection {
     }
 }
 
-/// Returns the cached checksum of the next leaf page, or `None` if the page is empty.
+/// Returns the cached checksum of the next leaf page, or `None` if the page is empty or no checksums were cached.
 fn next_sum(sums: &mut VecDeque<u32>, leaf: &[Element]) -> Option<u32> {
     if leaf.is_empty() {
         None
@@ -286,8 +286,8 @@ fn open(file: &[u8], bucket: Bucket, found: &mut Vec<Element>) -> Result<Tree, U
             Err(Unusual)
         };
     }
-    // An inline bucket starts with a leaf page header that holds the element count, with the page number and overflow
-    // count set to 0.
+    // In an inline bucket, the bucket header is followed by a leaf page header that holds the element count. Its page
+    // number and overflow count are 0.
     let image = start + BUCKET_HEADER;
     let header = file.get(image..image + page::HEADER).ok_or(Unusual)?;
     let is_leaf =

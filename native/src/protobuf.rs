@@ -108,8 +108,8 @@ pub fn write_varint(to: &mut Vec<u8>, mut value: u64) {
     to.push(value as u8);
 }
 
-/// Returns the encoded length of an integer field whose field number is less than 16. The length is 0 for a zero value,
-/// which proto3 omits.
+/// Returns the encoded length of an integer field, or 0 if the value is zero, because proto3 omits such fields. The
+/// field number must be less than 16.
 pub fn int_field_length(value: i64) -> usize {
     if value == 0 {
         0
@@ -126,8 +126,8 @@ pub fn write_int_field(to: &mut Vec<u8>, number: u8, value: i64) {
     }
 }
 
-/// Returns the encoded length of a bytes field with `length` bytes of content and a field number less than 16. The
-/// length is 0 for an empty value, which proto3 omits.
+/// Returns the encoded length of a bytes field with `length` bytes of content, or 0 if the field is empty, because
+/// proto3 omits empty fields. The field number must be less than 16.
 pub fn bytes_field_length(length: usize) -> usize {
     if length == 0 {
         0

@@ -69,8 +69,8 @@ class Backup(Closing, Mapping[str, JsonObject]):
 
     @property
     def state(self) -> SavedState | None:
-        """The restore point that `open_source` selected in a repository, including any changes that it omits. None if
-        the source is not a repository.
+        """The restore point that `open_source` selected, or None if the source is not a repository. Its `omissions`
+        attribute explains why any newer changes were not included.
         """
         return state_of_opened(self._objects)
 
@@ -108,7 +108,7 @@ class Backup(Closing, Mapping[str, JsonObject]):
         """Look up an object by its short or full key, such as `services/default/web` or
         `/registry/services/default/web`.
 
-        Raises `ObjectNotFound`, which lists the keys that were tried.
+        Raises `ObjectNotFound` if there is no such object. The error lists the keys that were tried.
         """
         return _shown(self._objects.look_up(text))
 

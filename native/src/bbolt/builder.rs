@@ -23,10 +23,10 @@ impl Level {
     }
 }
 
-/// The partially written branch pages above the pages in `level`.
+/// The progress of writing the branch pages above the pages in `level`.
 struct Branches {
     level: Level,
-    /// The exclusive end index of each remaining branch's children. The list is reversed so that the next branch to
+    /// For each remaining branch, the index just past its last child. The list is reversed so that the next branch to
     /// write is the last element.
     ends: Vec<usize>,
     /// The index of the next branch's first child, and the offset of that child's key.
@@ -82,7 +82,7 @@ pub struct TreeWriter {
     previous: Vec<u8>,
     leaves: Level,
     branches: Option<Branches>,
-    /// The CRC-32C of all elements other than buckets, which etcd reports as the hash.
+    /// The checksum that etcd reports as its hash: the CRC-32C of all elements other than buckets.
     pub hash: u32,
     /// The number of elements added, excluding buckets.
     pub count: u64,
@@ -132,7 +132,8 @@ impl TreeWriter {
         self.next_page = next_page;
     }
 
-    /// Adds an element. Returns false without adding it if the key is too long or is not greater than the previous key.
+    /// Adds an element. Returns false without adding it if the key or value is too long, or if the key is not greater
+    /// than the previous key.
     #[must_use]
     pub fn add(&mut self, key: &[u8], value: &[u8], flags: u32) -> bool {
         if key <= &self.previous[..] || key.len() > LONGEST_KEY {
@@ -161,8 +162,8 @@ impl TreeWriter {
         true
     }
 
-    /// Adds the `elements` of a leaf in `file`. Returns false without adding any of them if their keys are not in
-    /// ascending order.
+    /// Adds the `elements` of a leaf in `file`. Returns false without adding any of them if a key is too long or the
+    /// keys are not in ascending order.
     #[must_use]
     pub fn add_all(&mut self, file: &[u8], elements: &[Element]) -> bool {
         let keys = || elements.iter().map(|each| &file[each.key..each.value]);

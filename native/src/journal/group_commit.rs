@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Entries are encoded into a buffer on submission, and the journal thread then takes the whole buffer. When a group
-//! exceeds the segment size, a new segment is started after that group, beginning with the rolling checksum, the
+//! fills the current segment, a new segment is started after that group, beginning with the rolling checksum, the
 //! metadata and the hard state.
 
 use std::io;

@@ -12,8 +12,8 @@ use std::path::Path;
 
 /// The number of zero bytes written ahead at a time. A larger value would noticeably delay the sync that flushes them.
 const AHEAD: usize = 256 << 10;
-/// The write size at or above which zero-filling is skipped, because writing the blocks twice would cost more than the
-/// file system journal commit that it avoids.
+/// The write size at which zero-filling is skipped. For writes this large, writing the blocks twice would cost more
+/// than committing the file system's journal.
 const LARGE_GROUP: usize = AHEAD / 4;
 
 static ZEROS: [u8; AHEAD] = [0; AHEAD];
@@ -54,7 +54,8 @@ impl SegmentFile {
         Ok(())
     }
 
-    /// Waits until the written data is on stable storage.
+    /// Waits until the written data is on stable storage. Returns immediately if the file was opened with `waits` set
+    /// to false.
     pub fn sync(&self) -> io::Result<()> {
         if self.waits {
             self.file.sync_data()

@@ -16,7 +16,7 @@ pub struct Histogram {
 /// The accumulated WAL write metrics.
 #[derive(Clone)]
 pub struct Totals {
-    /// The number of bytes written, including segment headers.
+    /// The number of bytes written by group commits, excluding segment headers.
     pub written: u64,
     /// The write latency of each group commit.
     pub writes: Histogram,

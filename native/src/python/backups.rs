@@ -53,9 +53,8 @@ impl RecordRows {
         })
     }
 
-    /// Adds the records from the leaf `pages`, stopping at the first page with an unexpected format. Starting at index
-    /// `first`, `kinds` has one entry per record: 0 skips the record, 1 adds it to this sorter and 2 adds it to
-    /// `others`.
+    /// Adds the records from the leaf `pages`, stopping at the first page with an unexpected format. `kinds[first..]`
+    /// has one entry per record: 0 skips the record, 1 adds it to this sorter and 2 adds it to `others`.
     ///
     /// Returns the number of pages read and the next index into `kinds`, or `None` if a record has an unexpected
     /// format. Raises `OSError` on I/O errors.
@@ -105,14 +104,15 @@ impl RecordRows {
         }
     }
 
-    /// The number of records added to the sorter.
+    /// The number of records added to the sorter. It is 0 once `next_frame` has been called.
     #[getter]
     fn count(&self) -> u64 {
         self.sorter.as_ref().map_or(0, |sorter| sorter.count)
     }
 
-    /// Returns the next frame of approximately `size` bytes as a tuple of its content, record count, lowest revision,
-    /// highest revision and first key. `data` is the database file that contains the leaf pages.
+    /// Returns the next frame of approximately `size` bytes, or `None` if no records remain. The frame is a tuple of
+    /// its content, record count, lowest revision, highest revision and first key. `data` is the database file that
+    /// contains the leaf pages.
     ///
     /// Records cannot be added after the first call. Raises `OSError` on I/O errors.
     fn next_frame<'py>(

@@ -37,8 +37,10 @@ impl KeyVersions {
             .map(Self)
     }
 
-    /// Encodes the puts of `keys` at the revisions `packed` as range response rows without values or leases. Records
-    /// are looked up by packed revision in `newer` first, and must otherwise exist in the database file.
+    /// Encodes the rows of a keys-only range response, which have no values or leases. `keys` and `packed` contain the
+    /// key and packed revision of each row.
+    ///
+    /// Each record is looked up in `newer` first. If it is not there, it must exist in the database file.
     fn encode<'py>(
         &self,
         keys: Vec<Bound<'py, PyBytes>>,

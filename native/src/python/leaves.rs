@@ -19,7 +19,7 @@ pub fn encode_record_leaves<'py>(
     page_size: usize,
     enough: usize,
 ) -> PyResult<(Bound<'py, PyBytes>, Vec<(Bound<'py, PyBytes>, u64)>, usize)> {
-    // This many records cannot fit in one leaf page, because each takes more than 32 bytes.
+    // Each record takes more than 32 bytes, so `page_size / 16` records always fill at least one leaf page.
     let end = rows.len().min(start + page_size / 16);
     let chosen = (start..end)
         .map(|place| read_row(&rows.get_item(place)?))

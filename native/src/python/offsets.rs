@@ -1,4 +1,4 @@
-//! Python bindings for finding file offsets, both of the latest record of each key and of given byte strings.
+//! Python bindings for locating data in a file: the latest record of each key, and occurrences of given byte strings.
 
 use std::collections::HashMap;
 
@@ -124,7 +124,7 @@ impl NewestRecords {
     }
 
     /// Selects the keys whose record contains one of the sorted file offsets in `hits`, or whose value is accepted by
-    /// the `lets_through` predicate.
+    /// the `lets_through` predicate. Records with an unexpected format are always selected.
     ///
     /// The predicate receives the first bytes of a value. It is called once per Kubernetes object type, and once for
     /// each value that has no type header.
@@ -170,7 +170,8 @@ impl NewestRecords {
         })
     }
 
-    /// Returns the sorted keys whose records are not byte-for-byte identical in `other`.
+    /// Returns the sorted keys whose record differs in `other` by any byte, and the keys that exist in only one of the
+    /// two indexes.
     fn differing<'py>(
         &self,
         py: Python<'py>,

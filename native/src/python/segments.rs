@@ -50,8 +50,8 @@ impl Segments for LocalSegments {
     }
 }
 
-/// An adapter that delegates to the Python segments object. When a test simulates the disk, it handles all I/O.
-/// Otherwise, it is used only to preallocate and rotate segments.
+/// An adapter that delegates to the Python segments object. If a test simulates the disk, that object handles all I/O.
+/// Otherwise, it only preallocates and rotates segments.
 pub struct PythonSegments(pub Py<PyAny>);
 
 impl Segments for PythonSegments {

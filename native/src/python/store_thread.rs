@@ -1,5 +1,5 @@
-//! The state of the database thread, which consists of the batch of calls being processed and the output buffered until
-//! the next `flush`.
+//! The state of the database thread: the batch of calls being processed, and the output that is buffered until the next
+//! `flush`.
 
 use super::call_tuples::Operations;
 use super::replies::read_reply;

@@ -372,9 +372,13 @@ impl Wire {
 
     // --- Metrics ---
 
-    /// Returns and resets the metrics of each gRPC method that has had traffic. Each tuple contains the `Op` member,
-    /// the calls started, the messages received and sent, the calls completed by status code, and the histogram and sum
-    /// of both the handling time and the time spent waiting for the journal.
+    /// Returns and resets the metrics of each gRPC method that has had traffic. Each tuple contains:
+    ///
+    /// * the `Op` member
+    /// * the number of calls started, messages received and messages sent
+    /// * the number of completed calls for each status code
+    /// * the histogram and sum of the handling times
+    /// * the histogram and sum of the times spent waiting for the journal
     fn take_counts<'py>(&self, py: Python<'py>) -> PyResult<Vec<Bound<'py, PyTuple>>> {
         let mut taken = Vec::new();
         for (each, op) in self

@@ -1,4 +1,4 @@
-//! Collects the per-record information needed to take a backup, namely whether each record is retained and its digest.
+//! Collects the information that a backup needs about each record: its digest, and whether it is retained.
 //!
 //! The flags are determined by `survey`. This module hashes the records during the HashKV pass, which has to read them
 //! anyway. The Python implementation is in `repository/points/source.py`.

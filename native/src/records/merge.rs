@@ -24,7 +24,8 @@ pub struct Rules {
     pub compact: u64,
     /// The revision whose tombstones are retained despite compaction, if any.
     pub tombstones_at: Option<u64>,
-    /// The main and sub-revisions of puts that disappeared from the source database without a corresponding record.
+    /// The revisions, as (main, sub) pairs, of puts that disappeared from the source database even though no later
+    /// record overwrote or deleted them.
     pub vanished: HashSet<(u64, u64)>,
     /// The highest revision to include in the result. Newer records still contribute to the digest. If 0, the result is
     /// empty and `revisions` is populated instead.
@@ -71,15 +72,15 @@ pub struct Copied {
 /// The sort key of a data file's next row, consisting of the key, main revision, sub-revision and file index.
 type Place = (Vec<u8>, u64, u64, usize);
 
-/// Checks that the chain of state files (the full backup and its increments) contains the same live records as all of
-/// the backup's data files combined.
+/// Checks that the full backup and its increments are sufficient on their own: they must contain the same live records
+/// as all of the backup's data files combined.
 #[derive(Default)]
 struct StateCheck {
-    /// The number of data files in the state chain. These files precede the others.
+    /// The number of data files that make up the full backup and its increments. These files precede the others.
     chain: usize,
-    /// Whether the last record in the sorter came from the state chain.
+    /// Whether the last record in the sorter came from the full backup or one of its increments.
     is_from_chain: bool,
-    /// Whether the current key exists according to the state chain alone.
+    /// Whether the current key exists if only the full backup and its increments are considered.
     is_live_in_chain: bool,
 }
 
@@ -123,8 +124,8 @@ pub struct Merger {
     pub live: u64,
     /// The lease IDs of the live keys.
     pub leases: HashSet<i64>,
-    /// The revisions after the compact revision that have a record. Populated only when the merge retains no records,
-    /// because the revisions can otherwise be counted from the result.
+    /// The revisions after the compact revision that have a record. Populated only if `Rules::until` is 0, because the
+    /// revisions can otherwise be counted from the result.
     pub revisions: HashSet<u64>,
     /// If set, receives a copy of each record of the backup in key order.
     pub stream: Option<Vec<Copied>>,

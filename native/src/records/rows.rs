@@ -41,8 +41,8 @@ pub struct RowReader {
     at: usize,
     /// The number of rows remaining in the current frame.
     items: usize,
-    /// The key and revision of the previous frame's last row, kept to check that the first row of the current frame
-    /// sorts after it.
+    /// The key and revision of the last row in the previous frame. The first row of the current frame must sort after
+    /// that row.
     last: Option<(Vec<u8>, u64, u64)>,
     flags: u8,
     main: u64,

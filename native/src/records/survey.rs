@@ -230,8 +230,9 @@ impl Survey {
         self.leases.keys().copied()
     }
 
-    /// Returns one byte per record, which is 1 if HashKV includes the record when it is at or below the compact
-    /// revision. If there are no live keys, every put that survives compaction is included.
+    /// Returns one byte per record that tells HashKV which of the records at or below the compact revision to include
+    /// (1) or skip (0). Normally only live records are included. If there are no live keys, every put that survives
+    /// compaction is included.
     pub fn counting(&self) -> Vec<u8> {
         let left = u8::from(self.live == 0);
         let counts = |flags: &u8| match *flags {

@@ -72,7 +72,7 @@ pub struct Waiting {
     pub deadline: Option<Instant>,
     /// The size of the request in bytes.
     pub size: usize,
-    /// Whether this call still counts towards the connection's number of unhandled calls.
+    /// Whether this call is still included in the connection's count of calls that Python has not handled.
     pub is_unhandled: bool,
 }
 

@@ -1,5 +1,5 @@
-//! Per-connection state shared by all calls, including the client's identity and the number of its messages waiting to
-//! be handled in Python.
+//! Per-connection state that is shared by all calls, including the client's identity and the number of stream events
+//! that Python has not handled yet.
 
 use super::lock::lock;
 use std::sync::atomic::{AtomicUsize, Ordering};

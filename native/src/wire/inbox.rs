@@ -1,8 +1,8 @@
-//! The queue of calls waiting for the database thread. Python takes all pending calls as one batch.
+//! The queue of calls waiting for the database thread. Python takes the pending calls in batches.
 //!
-//! Waking a thread takes longer than a get or put, so while the database thread is idle, it lends the database to the
-//! network thread, which handles a few short calls directly. `reclaim` waits for those calls to finish, so only one
-//! thread uses the database at a time.
+//! Waking a thread takes longer than a get or put. While the database thread is idle, it therefore lends the database
+//! to the network thread, which handles a few short calls directly. `reclaim` waits for those calls to finish, so only
+//! one thread uses the database at a time.
 
 use super::calls::{Request, Waiting};
 use super::connection::Connection;
@@ -15,8 +15,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
-/// The maximum number of in-flight calls for which the network thread handles calls directly. Above this number, it is
-/// faster for both threads to work in parallel.
+/// The network thread handles calls directly only if at most this many are in flight. With more calls, it is faster for
+/// both threads to work in parallel.
 const FEW_CALLS: usize = 16;
 
 /// An event on a gRPC stream.
@@ -58,8 +58,8 @@ pub enum Incoming {
 }
 
 impl Incoming {
-    /// Returns `true` for a call that reads or writes a single key. Handling longer calls on the network thread would
-    /// delay its responses to PINGs.
+    /// Returns `true` for a Put or a single-key Range. Handling longer calls on the network thread would delay its
+    /// responses to PINGs.
     fn is_short(&self) -> bool {
         match self {
             Self::Call { request, .. } => match request {

@@ -1,5 +1,5 @@
-//! Notifications sent to Python outside the call queue, such as requests to approve new clients, HTTP/1.1 connections
-//! and stream progress.
+//! Notifications that are sent to Python outside the call queue. For example, they ask Python to approve a new client,
+//! hand over an HTTP/1.1 connection or report the progress of a stream.
 
 use super::client_certificates::UnverifiedSignature;
 use super::inbox::Event;
@@ -23,7 +23,8 @@ pub enum Notice {
         /// The index of the listener that accepted the connection.
         listener: usize,
     },
-    /// A client presented a valid certificate. Python checks its names and revocation status, then calls `decide`.
+    /// A client presented a trusted certificate. Python checks its validity period, names and revocation status, then
+    /// calls `decide`.
     Certificate {
         /// The connection ID.
         conn: u64,

@@ -32,7 +32,8 @@ pub enum Output {
     End(Arc<Stream>, Status),
     /// Closes a stream immediately, discarding unsent messages.
     Abort(Arc<Stream>, Status),
-    /// Requests a notification when the client has read the stream's queued messages, so that Python can produce more.
+    /// Requests a notification when the client has read most of the stream's queued messages, so that Python can
+    /// produce more.
     Produce(Arc<Stream>),
     /// Requests a notification when all preceding writes are durable.
     Durable,

@@ -58,8 +58,8 @@ pub fn event(
     Some(Incoming::Stream(event, stream.clone(), message))
 }
 
-/// Cancels a stream and returns the event for the request handler, or `None` if the stream was already closed or
-/// cancelled.
+/// Cancels a stream and returns the event for the request handler. Returns `None` if the stream was already closed or
+/// cancelled, or if it is a reflection stream (see `event`).
 pub fn cancel(shared: &Shared, stream: &Arc<Stream>) -> Option<Incoming> {
     if stream.is_done() || !stream.set_cancelled() {
         return None;

@@ -3,6 +3,7 @@
 create/      initialises a repository and takes a backup
 plain/       stores backups as ordinary timestamped files
 archive/     archives every change between backups
+deletions/   detects deletions so that the deleted data can be preserved
 companions/  handles the certificates and configuration that a restore needs
 assessment/  checks whether each backup is current, readable and complete
 folder/      verifies a directory of third-party snapshots and selects one

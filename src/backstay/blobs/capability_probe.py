@@ -31,7 +31,9 @@ from backstay.runtime.clock import Clock
 CLOCK_TOLERANCE_SECONDS = 60.0
 LOCK_SECONDS = 2
 REQUESTS_UNDER_LOCK = 10
-"""The number of requests, each on a new connection, that must be able to complete while the test object is locked."""
+"""Determines how long the test object is locked. The lock must last long enough for this many requests, each on a new
+connection.
+"""
 NAME_PREFIX = "backstay-probe-"
 
 

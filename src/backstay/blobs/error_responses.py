@@ -261,8 +261,8 @@ _STEPS = tuple(
     )
 )  # fmt: skip
 _FULL = re.compile(r"(?:storage cap|quota) exceeded", re.IGNORECASE)
-"""Matches messages about an exceeded storage quota. Backblaze's daily download and transaction caps must not match,
-because they are no reason to delete backups.
+"""Matches messages about an exceeded storage quota. It must not match Backblaze's daily download and transaction caps,
+because backstay deletes expired backups when the storage is full.
 """
 
 

@@ -223,10 +223,10 @@ class VersionedStore(Protocol):
     """A blob store that may retain old versions of deleted and overwritten objects."""
 
     def older_versions(self) -> Sequence[BlobStore] | None:
-        """Return read-only views of old object versions. The first view contains each object's most recent previous
-        version, the second the version before that, and so on.
+        """Return read-only views of old object versions. The first view contains the previous version of each object,
+        the second view contains the version before that, and so on.
 
-        Return None if there may be versions that cannot be listed.
+        Return None if the storage may have old versions that cannot be listed.
         """
         ...
 
@@ -324,11 +324,11 @@ def read_all(store: BlobStore, name: str, *, limit_bytes: int) -> bytes:
 
 
 def is_in_finished_folder(blob: Blob) -> bool:
-    """Check whether a deleted blob's directory may be removed if it is empty. Empty directories would otherwise
-    accumulate daily and slow down listings.
+    """Check whether the directory of a deleted blob may be removed if it is now empty. Empty directories would
+    otherwise accumulate daily and slow down listings.
 
-    Top-level directories and directories with a recent blob are kept, because a concurrent writer may be about to
-    create a file in them.
+    A directory is kept if it is at the top level or if the deleted blob was written within the last day, because a
+    concurrent writer may be about to create a file in it.
     """
     return blob.name.count("/") > 1 and datetime.now(UTC) - blob.modified > timedelta(days=1)
 

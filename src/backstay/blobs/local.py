@@ -52,7 +52,9 @@ lazy from backstay.runtime.out_of_memory import is_out_of_memory, memory_error
 UNTIL = ".until-"
 _MODE = 0o600
 _BACKUP_DATA = "runs/"
-"""The prefix of backup data files. Free space is checked even for small blobs under it, because their number is unbounded."""
+"""The name prefix of backup data files. Free space is checked before writing even a small blob with this prefix,
+because there is no limit on the number of such blobs.
+"""
 _WRITE_BACK_BYTES = 16 << 20
 _FULL = (errno.ENOSPC, errno.EDQUOT)
 _DENIED = (errno.EACCES, errno.EPERM, errno.EROFS)

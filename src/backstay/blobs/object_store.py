@@ -340,8 +340,9 @@ def retry_config(attempts: int) -> RetryConfig:
 
 
 def _beginning(content: Content) -> tuple[Bytes, Iterator[Bytes] | None]:
-    """Buffer `content` up to the single-request limit. Return the whole content and None if it fits, or otherwise the
-    buffered data and an iterator over the rest.
+    """Buffer `content` up to the size limit for a single request.
+
+    If it fits, return the whole content and None. Otherwise, return the buffered data and an iterator over the rest.
     """
     stream = pieces(content)
     if isinstance(content, bytes | bytearray | memoryview):

@@ -1,5 +1,5 @@
-"""Give suggested commands the context of the current command line: the options that they must repeat and the values for
-their placeholders.
+"""Adapt the commands that backstay suggests to the current command line. A suggested command repeats the relevant
+options, and its placeholders are filled in with the values that the user typed.
 """
 
 import os
@@ -36,8 +36,8 @@ READING_ONE_COPY = _BEFORE_TYPE | {
     "check", "drill", "keys", "kit", "kube audit", "kube counts", "kube lost", "kube shell", "kube top", "kube tree",
     "recipient list", "recipient test", "restore", "restore-keys", "retention plan", "show", "verify",
 }  # fmt: skip
-"""The commands that read the first configured repository if none is specified. The `recipient` commands also include
-the other repositories, which is harmless.
+"""The commands that read the first configured repository if none is specified. In that case, the `recipient` commands
+also read the other repositories, which is harmless.
 """
 USING_ALL_COPIES = frozenset(("backup", "hold list", "list"))
 
@@ -114,7 +114,9 @@ def _typed(values: dict[str, Any], name: str) -> str:
 
 
 def without_repository(environment: Mapping[str, str], config: str, command: str, arguments: str) -> str:
-    """Return the `arguments` of a suggested `command`, omitting the repository if backstay.toml implies the same one."""
+    """Return the `arguments` of a suggested `command`. The repository argument is omitted if the command would use that
+    repository by default, according to backstay.toml.
+    """
     if command not in READING_ONE_COPY | USING_ALL_COPIES:
         return arguments
     found = _NAME_FIRST.fullmatch(arguments.removeprefix(" --from") if command == "kube lost" else arguments)

@@ -27,7 +27,9 @@ _OTHER_DASHES = re.compile(r"[\u2010-\u2015\u2212]+([A-Za-z][\w-]*)")
 
 
 def check_words(words: Sequence[Word], options: Mapping[str, click.Option]) -> None:
-    """Raise `click.UsageError` if an option is missing its value or starts with a Unicode dash, which click would accept."""
+    """Raise `click.UsageError` for two mistakes that click would accept: an option that is followed by another option
+    instead of its value, and an option that starts with a Unicode dash.
+    """
     for word in takewhile(lambda word: word != END_OF_OPTIONS, words):
         if isinstance(word, str):
             _refuse_other_dash(word, options)

@@ -285,7 +285,7 @@ class LazyGroup(click.Group):
         if cmd_name in self.list_commands(ctx):
             path = f"{self.path} {cmd_name}".lstrip()
             summary = self.summaries[path]
-            # Every group accepts the options that etcdctl accepts anywhere, but does not show them.
+            # Like etcdctl, every group accepts the global options, but they are hidden from the group's help.
             parameters = [parameter for parameter in self.params if getattr(parameter, "hidden", False)]
             return type(self)(self.entries, self.summaries, path, name=cmd_name, help=f"{summary}.", params=parameters)
         return None

@@ -41,8 +41,8 @@ class DiagnosticLog:
         return self._file.path
 
     def start(self, command: str, environment: Mapping[str, str], *, verbosity: int, as_json: bool) -> None:
-        """Start logging for `command`. A `verbosity` of 1 shows detail messages (or the info level in JSON format), and
-        2 shows everything.
+        """Start logging for `command`. At `verbosity` 1, stderr shows the detail messages, or all info-level records if
+        the format is JSON. At `verbosity` 2, it also shows debug records.
         """
         if self._command:  # Logging has already started if one command delegates to another.
             return
@@ -92,7 +92,7 @@ class DiagnosticLog:
 
 
 class _DetailFormatter(logging.Formatter):
-    """Formats a detail record as just its message, with secrets redacted."""
+    """A log formatter that prints only the message of each record, with secrets redacted."""
 
     def format(self, record: logging.LogRecord) -> str:
         with fitted(sys.stderr, {}):

@@ -24,8 +24,10 @@ class CommandGroup(Protocol):
 
 
 class Reading(NamedTuple):
-    """One possible interpretation of a command line. `names` is the path to `command`, `before` holds the words that
-    precede each name, and `after` holds the remaining words.
+    """One possible interpretation of a command line.
+
+    `names` are the command names that lead to `command`. `before` holds the words that precede each name, and `after`
+    holds the remaining words.
     """
 
     command: click.Command
@@ -49,8 +51,8 @@ def readings(group: CommandGroup, ctx: click.Context, line: Sequence[str]) -> It
 def split_line(
     group: CommandGroup, ctx: click.Context, line: Sequence[str], own: Mapping[str, click.Option]
 ) -> tuple[list[Word], list[str]]:
-    """Split `line` into the group's `own` leading options and the remaining words. Options that belong to the
-    subcommand are moved after its name.
+    """Split `line` into the group's own leading options (listed in `own`) and the remaining words. Any leading options
+    that belong to the subcommand are moved after the subcommand's name.
     """
     leading, rest = _leading_options(line, own)
     if not any(isinstance(word, UnknownOption) or _is_output(word) for word in leading):

@@ -10,7 +10,7 @@
       code: some-code (backstay explain some-code)
 
 With `--log-format json` or `-o json`, the error is printed as a single-line JSON object. A traceback is shown only for
-unexpected exceptions, and only with `--log-format json`, `--debug` or `BACKSTAY_DEBUG`.
+unexpected exceptions, and only in JSON output or with `--debug` or `BACKSTAY_DEBUG`.
 """
 
 import errno

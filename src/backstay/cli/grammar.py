@@ -45,8 +45,8 @@ class GoBoolean(click.ParamType[bool]):
 
 
 class SwitchOption(Option):
-    """A boolean flag for which `--flag=false` differs from omitting the flag, because its default may be true or come
-    from an environment variable.
+    """A boolean flag that distinguishes `--flag=false` from an omitted flag. This matters if the default is true or
+    comes from an environment variable.
     """
 
     def __init__(self, *args: Any, **attributes: Any) -> None:

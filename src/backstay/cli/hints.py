@@ -36,7 +36,9 @@ suggestion could be wrong.
 _OF_COMMANDS = ("--config", "-c", "--cluster", "--once", "--dry-run", "--identity", "-i", "--state-dir")
 """Options that many subcommands accept but the top-level `backstay` command does not."""
 _OF_KUBECTL = ("namespace", "all_namespaces", "selector", "output")
-"""The options that are repeated in a suggested command. Other options are dropped because they may contain secrets."""
+"""The kubectl options that are carried over into a suggested command. Other options are dropped because they may
+contain secrets.
+"""
 _MEANS_SILENCE = ("pause", "mute", "snooze", "suspend", "maintenance")
 _EXTRA = re.compile(r"Got unexpected extra arguments? \((.*)\)")
 
@@ -64,7 +66,9 @@ def unknown_command(ctx: click.Context, name: str, paths: Iterable[str]) -> clic
 
 
 def suggestions(typed: str, known: Collection[str]) -> list[str]:
-    """Return the known name that is closest to `typed`, unless that name is destructive or has the opposite meaning."""
+    """Return a list with the known name that is closest to `typed`. The list is empty if no name is similar enough, or
+    if the closest one is destructive or has the opposite meaning.
+    """
     closest = difflib.get_close_matches(typed, known, n=1, cutoff=_SIMILARITY)
     return [name for name in closest if not _HARMFUL.fullmatch(name) and _is_negated(name) == _is_negated(typed)]
 
@@ -89,8 +93,8 @@ def _swallowed_command(ctx: click.Context, commands: Iterable[str]) -> str:
 
 
 def unknown_option(problem: click.NoSuchOption, command: click.Command | None) -> click.NoSuchOption:
-    """Return the unknown-option error with a suggestion from the options of `command`, which is None if no command was
-    recognised.
+    """Return the unknown-option error with a suggestion based on the options of `command`. `command` is None if no
+    command was recognised.
     """
     name = problem.option_name
     if command is None and name in _OF_COMMANDS:
@@ -103,8 +107,8 @@ def unknown_option(problem: click.NoSuchOption, command: click.Command | None) -
 
 
 def extra_argument(problem: click.UsageError, command: click.Command) -> click.UsageError:
-    """Add a hint to an "unexpected extra argument" error about the option that the user may have forgotten, such as
-    --at for a backup or --to for a file.
+    """Add a hint to an "unexpected extra argument" error. The hint suggests the option that the user may have
+    forgotten, such as --at for a backup or --to for a file.
 
     Other errors are returned unchanged.
     """
@@ -155,8 +159,8 @@ def explain_source(problem: errors.BackstayError, ctx: click.Context, words: Seq
 
 
 def _origins(environment: Mapping[str, str], kind: errors.ErrorKind) -> Iterator[str]:
-    """Yield hints on whether a rejected credential came from a saved environment file. Storage backends report this in
-    their own errors.
+    """Yield hints on whether a rejected etcd or key service credential came from a saved environment file. Storage
+    credentials are not covered, because storage errors already report their origin.
     """
     is_of_etcd = kind is errors.AuthenticationFailed.kind
     names = ("BACKSTAY_PASSWORD",) if is_of_etcd else (*CREDENTIALS["vault-transit"], "AWS_SECRET_ACCESS_KEY")

@@ -23,12 +23,12 @@ class Invocation:
     command: click.Command | None = None
     log: DiagnosticLog = field(default_factory=DiagnosticLog)
     has_omissions: bool = False
-    """Whether the command read data that may not be the most recently backed-up data. If so, a successful command exits
+    """Whether newer backed-up data may exist than the data that the command read. If so, a successful command exits
     with status 3.
     """
 
     def note_omission(self) -> None:
-        """Record that the command read data that may not be the most recently backed-up data."""
+        """Record that newer backed-up data may exist than the data that the command read."""
         self.has_omissions = True
 
 

@@ -24,7 +24,9 @@ _LOCAL_MODES = 3
 
 
 def ask_for_standard_input(options: Mapping[str, Any]) -> None:
-    """Prompt for a key with echo disabled if `options` read one from standard input and standard input is a terminal."""
+    """Prompt for a key if --identity or --root-key reads from standard input and standard input is a terminal. The
+    prompt disables echo so that the key is not displayed. Raise `Interrupted` if no key is entered.
+    """
     identities = options.get("identity")
     kits = options.get("root_key")
     names = list(identities) if isinstance(identities, tuple) else []

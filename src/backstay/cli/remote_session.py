@@ -50,8 +50,8 @@ FUNCTIONS = (
 
 
 def serve_session(invocation: Invocation) -> None:
-    """Serve remote calls over stdin and stdout. The standard descriptors are redirected to /dev/null so that other code
-    and child processes cannot interfere.
+    """Serve remote calls over stdin and stdout. Both descriptors are duplicated and then redirected to /dev/null, so
+    that other code and child processes cannot interfere with the session.
     """
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
     calls, answers = os.dup(0), os.dup(1)

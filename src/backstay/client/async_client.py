@@ -84,7 +84,9 @@ class AsyncEtcd(AsyncKeys, AsyncClosing):
         return None if item is None else Value.of(item)
 
     async def observe(self, election: Text) -> AsyncGenerator[Value | None]:
-        """Yield the current leader's value, and then the new value each time it changes."""
+        """Yield the current leader's value, and then the new value each time it changes. The value is None while there
+        is no leader.
+        """
         leaders = AsyncLeaders(self.raw, as_bytes(election, "key"))
         try:
             async for _, item in leaders:

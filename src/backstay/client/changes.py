@@ -24,10 +24,10 @@ _READER_CHECK_SECONDS = 10.0
 
 
 class Changes[AnyStr: (bytes, str)](Iterator[Change[AnyStr]]):
-    """An iterator that yields each change to the watched keys exactly once, even if members fail. Iteration stops only
-    after `close` is called.
+    """An iterator that yields each change to the watched keys exactly once, even if members fail. Iteration continues
+    until `close` is called or the watch fails with an error, which is then raised.
 
-    If no change arrives within `timeout` seconds, `WaitTimeout` is raised, after which iteration can be resumed.
+    If no change arrives within `timeout` seconds, `WaitTimeout` is raised. Iteration can be resumed afterwards.
     """
 
     def __init__(
@@ -82,8 +82,8 @@ class Changes[AnyStr: (bytes, str)](Iterator[Change[AnyStr]]):
 
 
 class _Buffer:
-    """A buffer of watch events from revision `start` onwards, appended to the initial `events`. A background worker
-    fills it and a single reader consumes it.
+    """A buffer of watch events. It starts with `events`, and a background worker appends the events from revision
+    `start` onwards. A single reader consumes them.
     """
 
     def __init__(

@@ -87,7 +87,9 @@ class Etcd(Keys, Closing):
         return None if item is None else Value.of(item)
 
     def observe(self, election: Text) -> Generator[Value | None]:  # used by: programs
-        """Yield the current leader's value, and then the new value each time it changes."""
+        """Yield the current leader's value, and then the new value each time it changes. The value is None while there
+        is no leader.
+        """
         leaders = Leaders(self.raw, as_bytes(election, "key"))
         try:
             for _, item in leaders:

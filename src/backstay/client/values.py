@@ -106,7 +106,9 @@ def _answer_of(response: RangeResult | PutResult | DeleteResult | TxnResult) -> 
 
 
 def lease_seconds(seconds: int | None, ttl: int | None) -> int:
-    """Return a lease's TTL, which the caller may pass as either `seconds` or `ttl`. Raise `TypeError` if both are given."""
+    """Return a lease's TTL, which the caller may pass as either `seconds` or `ttl`. Return the default if neither is
+    given, and raise `TypeError` if both are.
+    """
     if seconds is not None and ttl is not None:
         raise TypeError("specify either ttl= or seconds=, not both")
     given = seconds if ttl is None else ttl

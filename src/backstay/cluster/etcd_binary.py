@@ -62,7 +62,7 @@ def find_etcd(named: Path | None, search_path: str, also: Iterable[Path] = ()) -
     """Return the etcd binary at `named`, or else the first working one in `search_path` (formatted like $PATH), `also`
     or the standard locations.
 
-    Raise `EtcdProgramMissing` only if `named` is given and cannot be run.
+    Return None if no binary is found. Raise `EtcdProgramMissing` only if `named` is given and cannot be run.
     """
     if named is not None:
         program = probe(named)

@@ -95,8 +95,11 @@ def release_of(etcd: Installation) -> str:
 
 
 def etcd_images(host: Host) -> dict[str, Path | None]:
-    """Return all images named etcd, whether trusted or not, mapped to the path of their etcd binary if the image is
-    unpacked. No binaries are run.
+    """Find the images whose repository name ends in `etcd`, whether they are trusted or not, without running any
+    binaries.
+
+    The result maps each image name to the path of its etcd binary, or to None if the image is not unpacked or has no
+    such binary.
     """
     found: dict[str, Path | None] = {}
     for image in stored_images(HostFiles(host.root), lambda name: repository_of(name).endswith("etcd")):

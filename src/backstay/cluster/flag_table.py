@@ -129,7 +129,7 @@ def minor_of(release: str) -> Minor | None:
 
 
 def missing_in(release: str, typed: Iterable[str]) -> Iterator[tuple[str, str]]:
-    """Yield each flag in `typed` that `release` does not support, together with the reason."""
+    """Yield each flag in `typed` that was removed by `release` or added in a later release, together with the reason."""
     minor = minor_of(release)
     if minor is None:
         return
@@ -147,7 +147,7 @@ def _removed_in(name: str) -> Minor | None:
 
 
 def successor_of(name: str) -> str:
-    """Return the replacement for a removed flag, or an empty string if there is none. A value is included only if the
+    """Return the replacement for a removed flag, or an empty string if none is known. A value is included only if the
     value also changes.
     """
     if name in RENAMED:

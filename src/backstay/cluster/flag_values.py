@@ -58,7 +58,7 @@ class Fault(Enum):
 
 
 def refusals(etcd: Installation, release: str, addresses: frozenset[str]) -> Iterator[tuple[Fault, str]]:
-    """Yield each configuration problem that prevents this etcd `release` from starting, regardless of its data."""
+    """Yield the known configuration problems that prevent this etcd `release` from starting, regardless of its data."""
     if etcd.settings_problem:
         yield Fault.UNREADABLE, etcd.settings_problem
     for name in etcd.set_twice:
@@ -121,7 +121,9 @@ def advertised_here(flags: Mapping[str, str], name: str, addresses: frozenset[st
 
 
 def in_membership(etcd: Installation, addresses: frozenset[str]) -> Mistake | None:
-    """Return a `Mistake` if --initial-cluster does not list this member correctly, which is required for a member without data."""
+    """Return a `Mistake` if --initial-cluster does not list this member correctly. A member that has no data yet cannot
+    start without a correct entry.
+    """
     flags, name = etcd.flags, etcd.name
     if not (listed := [(member, url.rstrip("/")) for member, url in initial_cluster(flags)]):
         return None

@@ -80,7 +80,7 @@ class Membership:
         """Promote the learner at `peer_urls` to a voting member. Raise `refusal` if the promotion keeps failing or the
         learner has been removed.
 
-        `look` is called before each attempt and may raise an error to abort. Replicating a large database can take
+        `check` is called before each attempt and may raise an error to abort. Replicating a large database can take
         longer than `CHANGE_SECONDS`, so attempts continue as long as the value returned by `has_copied` keeps changing.
         """
 
@@ -122,8 +122,8 @@ class Membership:
         """Append a no-op entry to the Raft log. Return False if the cluster does not currently accept it.
 
         A member that has received a snapshot from the leader keeps its old applied index until the next entry arrives.
-        If that index is more than 5,000 behind, the member rejects its own request to publish itself and so does not
-        accept clients. An idle cluster would never produce that next entry.
+        If that index is more than 5,000 entries behind, the member cannot publish its attributes to the cluster, so it
+        does not accept clients. An idle cluster would never produce that next entry.
         """
         try:
             # Listing alarms goes through the Raft log and works even while an alarm is active.

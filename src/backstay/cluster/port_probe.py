@@ -1,8 +1,8 @@
 """Probes the members' ports to distinguish a firewall from a member that is down.
 
-An unresponsive port is inconclusive on its own. However, if it is less reachable from another host than from the
-member's own host, something between them is blocking traffic. This also works for a stopped member, because its host
-refuses connections whereas a firewall drops them.
+An unresponsive port is inconclusive on its own. However, if the port responds to the member's own host but not to
+another host, something between the two hosts is blocking traffic. This also works for a stopped member, because its
+host refuses connections whereas a firewall drops them.
 """
 
 import socket
@@ -46,8 +46,9 @@ def try_ports(urls: Sequence[str], *, resolves_like_etcd: bool) -> dict[str, Att
 
 
 def lost_connections(url: str) -> int:
-    """Measure packet loss as the number of `LOSS_ATTEMPTS` connection attempts that get no response. Return 0 if none
-    succeed, because that suggests a firewall instead.
+    """Measure packet loss by making `LOSS_ATTEMPTS` connection attempts and counting those that get no response.
+
+    Return 0 if no attempt succeeds, because that suggests a firewall rather than packet loss.
     """
 
     def attempt(_: int) -> Attempt | None:

@@ -1,7 +1,7 @@
 """Runs an isolated etcd on a restored data directory to test the restore. Used by `drill` and `recover`.
 
 This etcd listens only on Unix sockets that are private to the current user, because any process on the host, including
-host-network pods, could read all Secrets through a TCP port. It exits when the `with` block ends, even if this process
+host-network pods, could read all Secrets through a TCP port. It exits when the `with` block ends or when this process
 is killed. It modifies the directory without syncing, so the caller must discard the directory afterwards. A member of a
 larger cluster cannot be tested this way, because it would not have quorum.
 """

@@ -17,7 +17,7 @@ WITHOUT_LEADER = (errors.DeadlineExceeded, errors.ClusterUnavailable)
 """The errors that a member returns if it cannot reach a majority of the members."""
 
 ELECTION_SECONDS = 10.0
-"""How long to wait for a leader election: ten times etcd's election timeout."""
+"""How long to wait for a leader election: ten times etcd's default election timeout."""
 
 LASTING_SECONDS = 3.0
 """How long etcd must stay up to be considered stable. A crash-looping etcd exits sooner than this."""

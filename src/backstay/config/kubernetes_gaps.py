@@ -12,13 +12,15 @@ _LAYOUTS_BY_DIRECTORY = {
     "/var/lib/k0s": "k0s",
     "/system/secrets": "",
 }
-"""Maps the directories in which Kubernetes distributions keep etcd's certificates to the name of the control-plane file
-layout. Talos does not have a layout.
+"""The name of the control-plane file layout for each directory in which a Kubernetes distribution keeps etcd's
+certificates. The name is empty for Talos, which has no layout.
 """
 
 
 def kubernetes_gaps(cluster: Cluster) -> list[str]:
-    """Return a warning for each kind of data that a Kubernetes cluster's backups would not include."""
+    """Return a warning if a Kubernetes cluster's backups would not include the control-plane files, and another if
+    changes between backups are not archived.
+    """
     files = [file for file in (cluster.cacert, cluster.cert) if file is not None]
     layouts = [
         layout

@@ -79,7 +79,7 @@ class Cluster:
     keys_elsewhere: bool = field(default=False, metadata=setting(values.flag))
     """Whether the operator stores the cluster's certificates and keys separately from the backups."""
     given_up: tuple[str, ...] = field(default=(), metadata=setting(values.given_up))
-    """The etcd keys that are allowed to be undecryptable, and the files that are allowed to be missing from a backup."""
+    """The etcd keys whose values are allowed to fail decryption, and the files that are allowed to be missing from a backup."""
     watch: bool = field(default=True, metadata=setting(values.flag))
     """Whether `backstay run` also monitors etcd's health."""
     notice_deletions: bool = field(default=True, metadata=setting(values.flag))
@@ -117,8 +117,8 @@ class Configuration:
     empty.
 
     `state_dir` is this host's state directory. The upload and download limits are in KiB per second and are shared by
-    all storage backends. `alert` specifies one or more receivers for alerts about failed backups, in the format used by
-    `backups.agent.alert_receivers`.
+    all storage backends. `alert` specifies one or more receivers for alerts about failed backups;
+    `backups.agent.alert_receivers` defines their format.
     """
 
     clusters: Mapping[str, Cluster]

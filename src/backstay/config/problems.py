@@ -20,7 +20,7 @@ KeyPath = tuple[str, ...]
 
 @dataclass(frozen=True, slots=True, order=True)
 class Mistake:
-    """A configuration error. `line` starts at 1, and `key` is the dotted key path, or empty if the file is not valid TOML."""
+    """A configuration error. `line` starts at 1, and `key` is the dotted key path, or empty if the file could not be parsed."""
 
     line: int
     key: str

@@ -66,8 +66,8 @@ def find(named: str, environment: Mapping[str, str], directory: Path) -> Path:
             )
     paths = candidates(environment, directory)
     for path in paths:
-        # `isfile` returns False instead of raising an error in an unreadable directory, such as the one in which
-        # `sudo -u backup` may start.
+        # Use `isfile` because it returns False instead of raising an error if the directory is unreadable. With
+        # `sudo -u backup`, the working directory may be unreadable.
         if os.path.isfile(path):
             return path
     hidden = [place for place in paths if _is_hidden(place)]

@@ -55,7 +55,7 @@ class DocumentReader:
     def section(
         self, document: Mapping[str, Any], section: str, read_one: Callable[[KeyPath, Any], Any]
     ) -> dict[str, Any]:
-        """Return the entries of a section, keyed by name. An invalid entry maps to None."""
+        """Return the entries of a section, keyed by name. An entry maps to None if its errors prevent it from being built."""
         entries = document.get(section, {})
         example = f"[{section}.NAME]"
         if not isinstance(entries, dict):

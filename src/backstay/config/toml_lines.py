@@ -21,10 +21,10 @@ _ESCAPED = {"b": "\b", "t": "\t", "n": "\n", "f": "\f", "r": "\r"}
 
 
 def lines_of_keys(text: str) -> Mapping[KeyPath, int]:
-    """Return the line number of every key and table header. For a table that appears more than once, the first line is
-    used.
+    """Return the line numbers of the keys and table headers in `text`. For a table that appears more than once, the
+    first line is used.
 
-    Raise `ValueError` if the text is not valid TOML.
+    The text must be valid TOML; otherwise this function may raise `ValueError`.
     """
     found: dict[KeyPath, int] = {}
     position, line = 0, 1

@@ -1,7 +1,6 @@
-"""Parses individual values in `backstay.toml`. Each function raises `Wrong` with a suggested fix if the value is
-invalid.
+"""Parses individual values in `backstay.toml`. Each parser raises `Wrong` with a suggested fix if the value is invalid.
 
-Values that look like secrets are never included in error messages.
+Error messages avoid quoting values that look like secrets.
 """
 
 import os

@@ -69,7 +69,12 @@ class Guard:
         return None
 
     def admission(self, request: Request) -> Response | None:
-        """Return the redirect for a login link, setting the cookie if its token is valid. Return None for other requests."""
+        """Handle a login link. Return a redirect if the link's token is valid or the visitor already has the cookie,
+        and None for any other request.
+
+        A valid token sets the cookie, but only on the console's own host name. A request for another host name is
+        redirected there first.
+        """
         given = request.query.get(TOKEN)
         if given is None:
             return None
@@ -84,8 +89,8 @@ class Guard:
         return Response(HTTPStatus.SEE_OTHER, (target,), b"") if self.visitor(request) is Visitor.KNOWN else None
 
     def invitation(self, request: Request) -> Response:
-        """Redirect to the same page on the console's own host name with the current token. The request's port is kept
-        because a tunnel may have changed it.
+        """Redirect to the same page on the console's own host name, with the current token in the URL. The request's
+        port is kept because a tunnel may use a different port from the console's.
         """
         page = without(request, TOKEN)
         link = f"http://{self.host_name}{_host_of(request)['port'] or ''}{page}{'&' if '?' in page else '?'}{TOKEN}={self.token}"

@@ -26,7 +26,9 @@ class Backup:
     id: str
     time: datetime
     at: str
-    """The value that selects this backup in URLs and commands: its time, or its ID if the time would be ambiguous or rejected."""
+    """The value that selects this backup in URLs and commands. This is normally its time, but its ID is used if another
+    backup has the same time or if the catalogue is corrupt.
+    """
     revision: int | None
     keys: int | None
     file_bytes: int | None
@@ -36,7 +38,7 @@ class Backup:
     verified_at: datetime | None = None
     """When the backup was last verified at `level`."""
     added_bytes: int = 0
-    """The storage in bytes that this backup adds to the earlier backups in the list."""
+    """The number of stored bytes that this backup does not share with any earlier backup in the list."""
     stored_bytes: int = 0
     """The total number of stored bytes that a restore reads, most of which are shared with other backups."""
     writer: str = ""

@@ -25,7 +25,7 @@ from backstay.findings.backups import (
 from backstay.repository.notes.verification_results import rank
 
 _NIGHT = timedelta(hours=6)
-"""The time before and after midnight UTC that counts as night."""
+"""The number of hours before and after midnight UTC that count as night."""
 _PROOFS = {
     "drilled": "A real etcd was started from it",
     "rebuilt": "It was restored to a file",
@@ -131,8 +131,10 @@ def proof(backup: Backup) -> str:
 
 
 def largest_drop(backups: Sequence[Backup], now: datetime, within: timedelta = timedelta(days=7)) -> Drop | None:
-    """Return the largest decrease in key count between consecutive backups during the period `within` before `now`, or
-    None if there was no significant decrease.
+    """Return the largest decrease in the number of keys between two consecutive backups, or None if it is too small to
+    be significant.
+
+    Only decreases during the period `within` before `now` are considered.
     """
     drops = [
         Drop(before, after, before.keys - after.keys)
@@ -144,8 +146,8 @@ def largest_drop(backups: Sequence[Backup], now: datetime, within: timedelta = t
 
 
 def is_only_newest_readable(backups: Sequence[Backup]) -> bool:
-    """Check whether the latest backup can be decrypted but the previous one cannot, in which case it can be compared
-    only with the running etcd.
+    """Check whether the latest backup can be decrypted but the previous one cannot. In that case, the latest backup can
+    be compared only with the running etcd.
     """
     return len(backups) > 1 and backups[-2].keys is None and backups[-1].keys is not None
 

@@ -29,8 +29,9 @@ def reaches_etcd(site: Site, dataset: Dataset) -> bool:
 
 
 def last_incident(visit: Visit, present: State, *, is_running: bool) -> Incident:
-    """Find the most recent deletion incident in the same way as `kube lost`. A recent result is reused if `present` is
-    unchanged, and read errors are propagated.
+    """Find the most recent deletion incident in the same way as `kube lost`.
+
+    A recent result is reused if `present` is unchanged. Read errors are propagated.
     """
     site = visit.site
     namespace = visit.given("ns")
@@ -44,8 +45,8 @@ def archived_deletions(
 ) -> list[Notice]:
     """Return notices for deleted objects that are not visible in a comparison of `first` with the current state `last`.
 
-    The search can take minutes, so if the user selected the points in time, the page only offers a link that starts the
-    search.
+    The search can take minutes, so it runs only if the request has the `search` parameter. Otherwise, the result is at
+    most one notice with a link that starts the search.
     """
     if not visit.given("search"):
         status = visit.site.status_of(visit.dataset)

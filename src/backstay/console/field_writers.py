@@ -1,7 +1,7 @@
-"""Find the field managers that wrote the changed fields of a Kubernetes object.
+"""Finds the field managers that wrote the changed fields of a Kubernetes object.
 
-Two compared versions are often several writes apart, so the managers with a new entry in `metadata.managedFields` can
-include controllers that only updated the status afterwards.
+It is not enough to look for new entries in `metadata.managedFields`. The two versions are often several writes apart,
+so those entries can include controllers that only updated the status afterwards.
 """
 
 import json

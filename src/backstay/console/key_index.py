@@ -89,8 +89,8 @@ class Index:
         return index if index < len(self) and self.key(index) == key else None
 
     def revision_before(self, writes: int) -> int:
-        """Return the latest revision after which `writes` keys were modified, or 0 if the index does not contain more
-        than `writes` keys.
+        """Return the modification revision of the most recently modified key, ignoring the `writes` newest keys. Return
+        0 if there are no other keys.
         """
         return heapq.nlargest(writes + 1, self.revisions)[-1] if len(self) > writes else 0
 

@@ -11,7 +11,7 @@ from backstay.text.values import hex_id
 
 
 class Row(NamedTuple):
-    """A table row for one etcd member. `status` is None if the member did not respond, and `trouble` is empty if the
+    """A table row for one etcd member. `status` is None if the member did not respond, and `problem` is empty if the
     member is healthy.
     """
 

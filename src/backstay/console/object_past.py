@@ -1,4 +1,4 @@
-"""Load the version history for an object's page. For a repository, the history covers all retained backups and extends
+"""Loads the version history for an object's page. For a repository, the history covers all retained backups and extends
 to the running etcd.
 """
 

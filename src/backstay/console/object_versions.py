@@ -1,4 +1,4 @@
-"""List the versions of one object, newest first, with the fields that changed in each version."""
+"""Lists the versions of one object, newest first, with the fields that changed in each version."""
 
 import json
 import re
@@ -27,7 +27,8 @@ _QUIET = ("status", "metadata.generation", "metadata.resourceVersion")
 
 
 type Link = Callable[[int, int, bool], str]
-"""A function that builds a URL from a revision, an earlier revision and a flag that shows the object's status.
+"""A function that builds a URL. Its arguments are a revision, an earlier revision, and whether the page should show the
+object's status.
 
 If the earlier revision is not 0, the page shows the diff between the two revisions.
 """
@@ -131,7 +132,7 @@ def field_of(path: str, before: Any, after: Any) -> Field:
     old, new = _text(before), _text(after)
     is_whole = not old or not new or old.startswith(_HIDDEN)
     begin, gone, come, end = ("", old, new, "") if is_whole else parts(old, new)
-    # A long word, such as a digest, differs only near its end.
+    # Shorten a long common prefix, so that a word such as a digest still shows a difference near its end.
     if (same := common_length(gone, come)) > _LONGEST // 2:
         begin = gone[:same]
         gone = gone[same:]
@@ -146,6 +147,8 @@ def field_of(path: str, before: Any, after: Any) -> Field:
 def fields_between(before: Value, after: Value) -> Sequence[Field]:
     """Return the first fields that differ between two JSON objects. For other values with the same number of lines,
     return the first lines that differ.
+
+    The result is empty if either value is redacted.
     """
     if "hidden" in (before.form, after.form):
         return ()

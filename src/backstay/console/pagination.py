@@ -143,9 +143,7 @@ def write_times(visit: Visit, state: State, items: Iterable[KeyValue]) -> dict[b
 
 
 def _plain(state: State, row: int | None) -> dict[str, str]:
-    """Return the cells of a row that can be filled in from the key index. If `row` is None, return the column titles
-    with empty values.
-    """
+    """Return the table cells for `row`, using only the key index. If `row` is None, return the column titles with empty values."""
     titles = ("Name", "Kind", "Namespace", LAST_WRITE, BYTES)
     if row is None:
         return dict.fromkeys(titles, "")

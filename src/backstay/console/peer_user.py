@@ -1,4 +1,4 @@
-"""Identify the local user who owns the other end of a loopback TCP connection."""
+"""Identifies the local user who owns the other end of a loopback TCP connection."""
 
 import socket
 import sys

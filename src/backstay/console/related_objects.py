@@ -13,7 +13,9 @@ _NAMED = {
     ("", "pods"): (("spec", "nodeName"), "Node"),
     ("", "persistentvolumeclaims"): (("spec", "volumeName"), "PersistentVolume"),
 }
-"""Maps a resource to the field that references a cluster-scoped object, and to the kind of that object."""
+"""References to cluster-scoped objects, keyed by resource. Each value is the path of the referencing field and the kind
+of the referenced object.
+"""
 
 
 class Relative(NamedTuple):

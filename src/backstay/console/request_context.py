@@ -137,8 +137,8 @@ class Visit:
 
     @cached_property
     def moment(self) -> Moment:
-        """The point in time selected by the query. Raises `RedirectRequired` to turn a relative time, tag or ID into a
-        permanent URL.
+        """The point in time selected by the query. Raises `RedirectRequired` to turn a value such as a relative time or
+        a tag into a permanent URL.
         """
         return self.moment_of("at", self.revision("rev"))
 
@@ -202,8 +202,8 @@ class Visit:
         return self._dated(Moment(backup.at, int(found[2]), backup))
 
     def moment_with(self, revision: int) -> Moment:
-        """Return the point in time for `revision` in the first backup that has reached that revision. For a file, use
-        the revision alone.
+        """Return the point in time that shows `revision`, read from the first backup at or after that revision. If
+        there is no such backup, as for a file, the result contains only the revision.
         """
         backups = self.site.backups(self.dataset)
         found = next(
@@ -240,7 +240,7 @@ class Visit:
         return address(self.dataset.name, *parts, **{**moment, **query})
 
     def object(self, identity: Identity, **query: str | int | None) -> str:
-        """Return the URL of an object's page at the current point in time."""
+        """Return the URL of an object's page at the same point in time as this page."""
         names = [identity.namespace, identity.name] if identity.namespace else [identity.name]
         return self.link("object", identity.group_resource, *names, **query)
 
@@ -349,8 +349,8 @@ class Visit:
         return self.complete((*before, *given, *after))
 
     def complete(self, words: Words) -> Words:
-        """Append the options needed to open this dataset to a command, including `--show-secrets` if the console was
-        started with it.
+        """Append the options that a command needs to open this dataset. `--show-secrets` is added if the console was
+        started with it and the command would otherwise redact Secrets.
         """
         cluster = (
             ("--cluster", self.dataset.cluster) if self.dataset.is_repository and len(self.site.datasets) > 1 else ()

@@ -1,4 +1,4 @@
-"""Build the commands that restore earlier objects and keys to the running cluster. The console only displays these
+"""Builds the commands that restore earlier objects and keys to the running cluster. The console only displays these
 commands and does not write to the cluster.
 """
 
@@ -44,8 +44,10 @@ def _kube_restore(visit: Visit, moment: Moment, *options: str, given: Sequence[s
 
 
 def keys_back(visit: Visit, keys: Sequence[bytes], moment: Moment, *, overwrites: bool = False) -> str:
-    """Return the command that restores keys that are not Kubernetes objects. If `overwrites` is true, the command also
-    replaces existing values.
+    """Return the command that restores keys that are not Kubernetes objects.
+
+    If `overwrites` is true, the command also replaces existing values. More than `_NAMED` keys are selected by prefix,
+    in which case `overwrites` is ignored.
     """
     names = [key_text(key) for key in keys]
     if len(names) > _NAMED:

@@ -1,7 +1,7 @@
-"""Search for the objects that match a `Question`, either by kind, namespace and name, or by text in their values.
+"""Searches for the objects that match a `Question`, either by kind, namespace and name, or by text in their values.
 
-Name searches use the key index and are fast. A value search reads the whole source, so it runs only if no name matches
-or the user requests it.
+Name searches use the key index and are fast. A value search can read the whole source, so it runs only if no name
+matches or the user requests it.
 """
 
 import heapq
@@ -38,7 +38,7 @@ WITHOUT_NAMESPACE = "-"
 class Found(NamedTuple):
     """The result of a search, as index rows with the best match first.
 
-    `counts` is the number of matches per kind and namespace; for a name search, it includes matches outside the
+    `counts` is the number of matches per kind and namespace; for a name search, it may include matches outside the
     selected filters. For a value search, `places` contains the matching field path and value of each row. `deleted`
     lists matching objects that no longer exist.
     """
@@ -70,7 +70,11 @@ class Search(NamedTuple):
     namespace: str
 
     def find(self, *, in_values: bool, with_deleted: bool) -> Found:
-        """Return the matching objects. If no name matches, values and deleted objects are also searched."""
+        """Return the matching objects. Names are searched first, and values only if no name matches. Deleted objects
+        are then included too, unless the query has conditions.
+
+        `in_values` searches only values, and `with_deleted` searches only deleted objects.
+        """
         if with_deleted:
             return Found((), {}, deleted=self._deleted())
         if not in_values and (found := self._by_name()).rows:
@@ -181,8 +185,11 @@ def is_about(identity: Identity, resource: Resource | None, namespace: str) -> b
 
 
 def _sort_key(identity: Identity, question: Question) -> tuple[bool, ...]:
-    """Return a sort key that ranks exact name matches first, then objects of a kind named in the query, then names that
-    contain a search term. Events rank below other kinds.
+    """Return a sort key that ranks the results of a name search. The criteria, in order, are:
+    * the name matches a search term exactly
+    * the query names the object's kind
+    * the object is not an Event
+    * the name contains a search term
     """
     name, words = identity.name.lower(), question.words
     has_word = any(word in name for word in words)

@@ -1,4 +1,4 @@
-"""Build the CLI command that prints the objects in a list or search result.
+"""Builds the CLI command that prints the objects in a list or search result.
 
 The console's search matches more than any single command does: kinds, namespaces, annotations and table cells. The
 command therefore depends on how the objects were found, and is omitted if no command would print the same objects.

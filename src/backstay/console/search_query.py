@@ -1,4 +1,4 @@
-"""Parse the text entered in the object search box.
+"""Parses the text entered in the object search box.
 
     web                          part of a name
     pod web, deploy/web          a kind and part of a name; a word can also be a namespace or part of an API group
@@ -74,8 +74,8 @@ class Question(NamedTuple):
     text: str
 
     def name_parts(self, identity: Identity) -> list[str]:
-        """Return the search words that must appear in an object's name, which are the words that do not match its kind
-        or namespace.
+        """Return the search words that must appear in an object's name. Words that match the object's kind or namespace
+        are excluded.
         """
         return [word for word in self.words if word != identity.namespace and not self.names_kind(word, identity)]
 

@@ -79,8 +79,8 @@ class _Connection(HttpConnection):
 
 
 class Console:
-    """The console's HTTP server. `renewed` is called with each new access token. Commands whose output can be
-    downloaded from the pages run with `environment`.
+    """The console's HTTP server. `renewed` is called with each new access token. Downloads are produced by running
+    backstay commands, with `environment` as their environment variables.
     """
 
     def __init__(self, site: Site, renewed: Callable[[str], None], environment: Mapping[str, str]) -> None:
@@ -196,8 +196,10 @@ class Console:
             return answer_to(self._site, self._cache, request)
 
     def _without_key_files(self, words: Sequence[str]) -> list[str]:
-        """Remove `--identity FILE` arguments from a command. The console reads its keys at startup and passes them in
-        `BACKSTAY_IDENTITY`, because the files may no longer exist.
+        """Remove `--identity FILE` arguments from a command, because the files may no longer exist. The console reads
+        its keys at startup and passes them in `BACKSTAY_IDENTITY` instead.
+
+        The command is unchanged if that variable is not set or if it uses `--identity kms`.
         """
         places = [place for place, word in enumerate(words[:-1]) if word == "--identity"]
         if "BACKSTAY_IDENTITY" not in self.environment or any(words[place + 1] == "kms" for place in places):

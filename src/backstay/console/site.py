@@ -56,7 +56,9 @@ FRESH_SECONDS = 30.0
 _JUST_READ_SECONDS = 1.0
 _ANSWER_SECONDS = 3.0
 _REUSE_FACTOR = 20
-"""The latest state is cached for this multiple of the time it took to find, up to `FRESH_SECONDS`."""
+"""A multiplier that sets how long the latest state is cached: this many times the duration of the lookup, up to
+`FRESH_SECONDS`.
+"""
 _LISTED = tuple(prefix for prefix in object_names.PREFIXES if prefix not in (object_names.KEYS, object_names.RUNS))
 LIVE = "live"
 
@@ -85,7 +87,7 @@ class Dataset:
     copies: CopyChoice | None = None
     chosen_at: float = field(default=float("-inf"))
     elsewhere: dict[str, tuple[str, Backup]] = field(default_factory=dict)
-    """Backups in other repositories that pages have linked to, as a mapping from backup ID to repository and backup."""
+    """Backups in other repositories that pages have linked to. Each backup ID maps to the repository name and the backup."""
     has_objects: bool = True
     """Whether the dataset contains Kubernetes objects. The value is accurate only after a page has read the dataset."""
     backups: tuple[Backup, ...] = ()
@@ -267,8 +269,8 @@ class Site:
     def overview(self, dataset: Dataset) -> tuple[tuple[Backup, ...], ClusterStatus | None]:
         """Return the current backups and status of a repository.
 
-        If the repository cannot be read, the list of backups is empty and the status reports the error alongside the
-        other repositories.
+        If the repository cannot be read, another one is used where possible. Otherwise, the list of backups is empty
+        and the status reports the error. The error is raised if the status does not report any repository failure.
         """
         source = dataset.source
         try:
@@ -317,8 +319,10 @@ class Site:
     def members_behind(
         self, dataset: Dataset, status: ClusterStatus | None
     ) -> list[MemberHealth] | errors.BackstayError | None:
-        """Return the members of the etcd cluster that this host backs up, or the error that occurred while querying
-        them. Return None if this host does not back up the cluster.
+        """Return the members of the etcd cluster that this host backs up, or the error if etcd could not be queried.
+
+        Return None if this host does not back up the cluster, or if the query failed for a local reason such as a
+        missing password.
         """
         if status is None:
             return None

@@ -124,7 +124,7 @@ class State:
 
     @property
     def is_small(self) -> bool:
-        """Whether the source is small enough to be reopened without a noticeable delay."""
+        """Whether the source is known to be small enough to be reopened without a noticeable delay."""
         return ("key_count" in vars(self) or "index" in vars(self)) and self.key_count <= _FEW_KEYS
 
     @property
@@ -213,7 +213,11 @@ class StateCache:
             self._retire(name)
 
     def _is_outdated(self, state: State, dataset: Dataset, revision: int) -> bool:
-        """Check whether a file, or the latest revision of a running etcd, has changed since the state was opened."""
+        """Check whether a state must be reopened because its file, or the latest revision of a running etcd, may have
+        changed.
+
+        A large state is not reopened until it is older than `LIVE_SECONDS`.
+        """
         age = self._site.clock.monotonic() - state.opened_at
         if dataset.is_repository or (dataset.is_live and revision) or not (state.is_small or age > LIVE_SECONDS):
             return False

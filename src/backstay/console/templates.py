@@ -1,4 +1,4 @@
-"""Render the Jinja templates in `files/`. Output is escaped automatically, and undefined variables raise an error."""
+"""Renders the Jinja templates in `files/`. Output is escaped automatically, and undefined variables raise an error."""
 
 import functools
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Format numbers, times and durations for console pages. All times are in UTC."""
+"""Formats numbers, times and durations for console pages. All times are in UTC."""
 
 import re
 from datetime import UTC, datetime, timedelta
@@ -21,7 +21,9 @@ def visible(value: Any) -> Any:
 
 
 def exact(key: str) -> str:
-    r"""Escape the spaces in a key that a browser would not display as `\x20`, a form that commands also accept."""
+    r"""Replace leading, trailing and repeated spaces in a key with `\x20`, because a browser would not display them.
+    Commands also accept this form.
+    """
     return _LOST_SPACE.sub(r"\\x20", key)
 
 

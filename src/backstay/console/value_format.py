@@ -1,4 +1,4 @@
-"""Format etcd values for display as indented JSON, plain text or a hex dump."""
+"""Formats etcd values for display as indented JSON, plain text or a hex dump."""
 
 import base64
 import json

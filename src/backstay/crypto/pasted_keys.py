@@ -26,8 +26,8 @@ class Pasted(NamedTuple):
 
 
 def keys_in(text: str, beginning: str, length: int) -> Iterator[Pasted]:
-    """Yield each key in `text` that starts with the case-insensitive prefix `beginning`. `length` is the expected
-    number of characters after the prefix.
+    """Yield each key in `text` that starts with the prefix `beginning`, ignoring case and skipping comment lines.
+    `length` is the expected number of characters after the prefix.
     """
     text = text.replace("\r\n", "\n").replace("\r", "\n")
     for found in re.finditer(re.escape(beginning), text, re.IGNORECASE):

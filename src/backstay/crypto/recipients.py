@@ -1,12 +1,12 @@
-"""Parse recipients and encrypt files to them in streaming mode, using age or the `gpg` binary.
+"""Parses recipients and encrypts files to them in streaming mode, using age or the `gpg` binary.
 
     age1...                          an age X25519 key
     ssh-ed25519 AAAA... [comment]    an SSH key, which age also supports (as well as ssh-rsa)
     anything else                    a key in the gpg keyring: a fingerprint, key ID or email address
 
 Memory use is independent of the file size. Recipients are validated when they are parsed, before anything is written. A
-name that matches several keys in the keyring is rejected, because the owner of the wrong key could read all of the
-cluster's Secrets.
+name that matches several usable keys in the keyring is rejected, because the owner of the wrong key could read all of
+the cluster's Secrets.
 """
 
 import contextlib
@@ -197,8 +197,9 @@ class GpgRecipients:
 
 
 def _copy_output(process: subprocess.Popen[bytes], target: BinaryIO) -> None:
-    """Copy gpg's output to `target`. gpg does not write to `target` directly because that would bypass the disk space
-    checks. On error, closing the pipe terminates gpg.
+    """Copy gpg's output to `target`. If the copy fails, the pipe is closed, which terminates gpg.
+
+    gpg does not write to `target` directly because that would bypass the disk space checks.
     """
     assert process.stdout is not None
     with process.stdout as output:

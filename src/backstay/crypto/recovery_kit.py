@@ -24,7 +24,9 @@ class RecoveryKit:
 
     @property
     def is_replacement(self) -> bool:
-        """Whether this kit replaces an earlier one. A replacement kit must reject repositories that do not know its root key."""
+        """Whether this kit replaces an earlier one. A replacement kit must not be accepted for a repository that does
+        not already trust the kit's root key.
+        """
         return _derived_identity(self.root) in self.identities
 
 

@@ -27,8 +27,8 @@ from backstay.crypto.pasted_keys import SIGNING_DIGITS, SIGNING_KEY, keys_in
 LARGEST_DOCUMENT = 16 << 20
 """The maximum size of a signed document in bytes."""
 MOST_CONTAINERS = 2_000_000
-"""The maximum number of JSON objects and arrays in a document, which exceeds what any real document needs. This limits
-memory use: an empty object takes three bytes in a document but about 80 bytes in memory.
+"""The maximum number of JSON objects and arrays in a document. No real document needs this many. The limit bounds
+memory use, because an empty object takes three bytes in a document but about 80 bytes in memory.
 """
 
 SEED_SIZE = 32

@@ -127,16 +127,16 @@ class AgentRun(BaseRun):
         return replace(report, with_new_changes=tuple(name for name in report.copies if name in archive.extended))
 
     def check_deletions(self) -> None:
-        """Detect deletions since the previous run, and check whether the change archive contains the state before each
-        deletion.
+        """Detect deletions since the previous run, and check whether the change archive contains the last version of
+        the deleted data.
         """
         self._check()
         if self._has_checked:
             self._extra_backups().find_in_archive()
 
     def save_deleted(self, report: AgentReport, *, has_backed_up: bool = False) -> AgentReport:
-        """Back up the state before the detected deletions and send a notification. Return `report` with the extra
-        backup added.
+        """Save an extra backup of the data as it was before the detected deletions, and send a notification. Return
+        `report` with the extra backup added.
 
         `has_backed_up` indicates that the backups in `report` were taken after the deletions were detected.
         """
@@ -183,8 +183,8 @@ class AgentRun(BaseRun):
         self._alerts.alert_silent_hosts(self._turns.silent_hosts(self._clock.now()), shared, has_turn=report.has_saved)
 
     def put_heartbeats(self, report: AgentReport) -> None:
-        """Write heartbeats that inform the other hosts of this run and its alerts, unless the heartbeats are already up
-        to date.
+        """Write heartbeats that inform the other hosts of this run and its alerts. This is skipped if it is another
+        host's turn or if the heartbeats are already up to date.
         """
         sent = sent_alerts(self._state, self._cluster.name)
         if report.turn_of or sent == self._alerts_in_heartbeat:
@@ -321,8 +321,9 @@ class AgentRun(BaseRun):
         )
 
     def _needs_retest(self) -> bool:
-        """Check whether to take a backup so that an open alert can be resolved. Retests are rate-limited so that a
-        fault that recurs after every backup does not overload etcd.
+        """Check whether to take a backup so that an open alert can be resolved.
+
+        Such backups are limited to one per hour. Otherwise, a fault that recurs after every backup could overload etcd.
         """
         last = self._memory.last_retest
         if not self._alerts.has_failed_run or (last is not None and abs(self._clock.now() - last) < _BETWEEN_RETESTS):
@@ -379,8 +380,8 @@ class AgentRun(BaseRun):
         )
 
     def _is_archiving(self) -> bool:
-        """Check whether changes are being archived, either by a service or by the scheduled runs of a host on which
-        archiving is not paused.
+        """Check whether changes are being archived, either continuously by a service or periodically by scheduled runs.
+        Periodic archiving does not count while it is paused.
         """
         copies = archiving_copies(self._promise, _repositories(self._copies))
         if self._promise.changes_kept is None:
@@ -468,8 +469,8 @@ class AgentRun(BaseRun):
         """Check whether an operator may be restarting a static pod by temporarily moving its manifest, as the kubeadm
         documentation recommends.
 
-        The result stays true for a while after the manifest is back, because the pod has to start and the backup has to
-        be retried.
+        The result is true for `_RESTART_TAKES` after the manifest was first found to be missing, even if the manifest
+        is back by then. The pod needs that time to start, and the backup has to be retried.
         """
         now = self._clock.now()
         since = self._memory.manifest_missed

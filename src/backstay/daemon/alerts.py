@@ -67,8 +67,8 @@ _STRING_OR_COMMENT = r""""(?:[^"\\\n]|\\.)*"|'[^'\n]*'|#.*"""
 _HOST_SETTING = re.compile(
     rf"^\s*(alert|state_dir)\s*=[ \t]*(\[(?:{_STRING_OR_COMMENT}|[\s,])*|[^\r\n]*)", re.MULTILINE
 )
-"""Matches the `alert` or `state_dir` setting in backstay.toml and its value, which is either the rest of the line or a
-list up to its end or first syntax error.
+"""Matches the `alert` or `state_dir` setting in backstay.toml and its value. A list value is matched up to its end or
+its first syntax error; any other value is matched up to the end of the line.
 """
 
 
@@ -187,8 +187,8 @@ class Alerts:
         """The alerts that the cluster's other hosts have already sent."""
 
     def alert_killed_run(self, began: datetime | None) -> bool:
-        """Send an alert if the previous run was killed. `began` is the start time of its unfinished attempt. The caller
-        must hold the run lock.
+        """Send an alert if the previous run was killed, and return whether it was. `began` is the start time of its
+        unfinished attempt. The caller must hold the run lock.
         """
         if began is not None:
             finding = RUN_KILLED.at(self._cluster, f"the run that started at {began:%Y-%m-%d %H:%M} UTC was killed")
@@ -220,7 +220,7 @@ class Alerts:
 
     def alert_backups(self, report: AgentReport, missed_since: datetime | None) -> None:
         """Send or resolve alerts about the outcome of the backups. `missed_since` is the time of the previous backup if
-        it is older than the RPO.
+        a scheduled backup has been missed since then.
         """
         self.send(BREAKS, run_problems.of_breaks(report))
         is_reported = self.send(BACKUPS, run_problems.of_backups(report))
@@ -244,7 +244,7 @@ class Alerts:
 
     def alert_results(self, report: AgentReport, promised: Promised) -> None:
         """Send or resolve alerts about verification and maintenance results. Healthchecks receivers are also pinged
-        after each successful backup.
+        after a successful backup, unless the cluster has an open problem.
         """
         checks = run_problems.of_checks(report)
         self.send(CHECKS, ProblemSet(unchecked=report.copies) if checks is None and self._is_expecting else checks)
@@ -262,7 +262,7 @@ class Alerts:
         self.send(HOSTS, run_problems.of_silent_hosts(silent or (), shared) if is_news else None)
 
     def alert_stalled_archive(self, check: Callable[[], ProblemSet]) -> None:
-        """Send or resolve the alert about stalled change archives. `look` may access the storage, so it is called only
+        """Send or resolve the alert about stalled change archives. `check` may access the storage, so it is called only
         when a check is due.
         """
         if (alarm := self._alarm(STALLED_ARCHIVE)) is not None:
@@ -288,8 +288,8 @@ class Alerts:
         return [topic for topic in TOPICS if topic.name in elsewhere or self._present_codes(topic)]
 
     def send(self, topic: Topic, problem_set: ProblemSet | None) -> bool:
-        """Send any message that is due for `topic`, and return whether one was due. `trouble` is None if there is no
-        new information.
+        """Send any message that is due for `topic`, and return whether a delivery was attempted. `problem_set` is None
+        if there is no new information.
         """
         now = SystemClock().now()
         was_due = False

@@ -81,7 +81,7 @@ class Archives(Closing):
 
         If a repository has moved, archiving restarts at the new location.
 
-        `state` is this host's state directory, and `tell` is the callback that sends alerts.
+        `state` is this host's state directory, and `notify` is the callback that sends alerts.
         """
         self._notify[cluster] = notify
         repositories = [copy for copy in copies if isinstance(copy, RepositoryCopy)]
@@ -176,8 +176,8 @@ class Archives(Closing):
 
 
 def _problem_set_of(archives: Sequence[_Reports], now: float, scale: float) -> ProblemSet | None:
-    """Return the archiving problems that have persisted long enough for an alert. Return None if there are none but
-    some archive is not yet known to be working.
+    """Return the archiving problems that have persisted long enough for an alert. If there are none, return an empty
+    set once every archive is known to be working, and None until then.
     """
     failing = [reports for reports in archives if (now - reports.failing_since) * scale >= reports.grace_period]
     found = [

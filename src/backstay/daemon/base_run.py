@@ -77,7 +77,7 @@ class BaseRun(ABC):
 
     @contextmanager
     def reporting_errors(self) -> Iterator[None]:
-        """If the block raises an exception, send an alert and then publish the failure in the metrics."""
+        """If the block raises an exception other than `RunAtWork`, send an alert and then publish the failure in the metrics."""
         try:
             with self._alerts.guarding():
                 yield
@@ -90,8 +90,9 @@ class BaseRun(ABC):
 
     @contextmanager
     def attempt(self) -> Iterator[None]:
-        """Hold the run lock for the duration of the block, after reporting and cleaning up any killed run. Raise
-        `RunAtWork` if another run is active.
+        """Hold the run lock for the duration of the block, after reporting and cleaning up any killed run.
+
+        If another run is active, a test run or manual backup waits for it, and any other run raises `RunAtWork`.
         """
         progress = self._wiring.tools.progress
         with self._lock(waits=self._options.is_test or self._options.is_backup):

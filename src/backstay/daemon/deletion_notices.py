@@ -71,8 +71,10 @@ def send_notices(extra: ExtraBackups, cluster: Cluster, access: Access, alerts: 
 
 
 def _is_due(deletion: Deletion, receiver: Receiver, now: datetime) -> bool:
-    """Check whether `receiver` should be notified of a deletion now. The notification includes the location of the last
-    saved state, so it waits for a pending backup by another host, unless the backup has failed.
+    """Check whether `receiver` should be notified of a deletion now.
+
+    The notification states where the deleted data was last saved, so it is delayed while another host's backup is
+    pending. It is not delayed if that backup has failed.
     """
     is_waiting = deletion.needs_backup and not deletion.has_failed
     is_over = deletion.is_back and now - as_time(deletion.noticed) > DAY

@@ -49,7 +49,7 @@ SHORT_INTERVAL = timedelta(seconds=45)
 DEADLINE_SECONDS = 30.0
 HASHES_SHOW = (timedelta(minutes=10), timedelta(minutes=20))
 """The period after a backup in which the members' hashes are expected to become comparable. Kubernetes takes up to 10
-minutes to compact the backup's latest write, and the hashes can be compared up to 5 minutes after that.
+minutes to compact the backup's latest write, and it can take another 5 minutes before the hashes can be compared.
 """
 _WITHOUT_CAUSE = (*ABSENCES, "etcd-unstable", "etcd-crashes", "process-starved", "slow-disk", "slow-network")
 _MOST_FACTS = 6
@@ -126,11 +126,11 @@ class EtcdWatch:
 def with_answer(
     problem_set: ProblemSet, answer: EtcdAnswer, reported: Sequence[Problem], *, is_outage_alerted: bool
 ) -> ProblemSet:
-    """Merge this run's etcd probe result into `trouble`. The probe is taken into account even if the health check
+    """Merge this run's etcd probe result into `problem_set`. The probe is taken into account even if the health check
     failed.
 
-    An outage is reported once it has persisted, or immediately if there is also a new problem (one not in `told`) that
-    may be its cause.
+    An outage is reported once it has persisted. It is reported immediately if there is also a problem that is not yet
+    in `reported`, because that problem may be the cause. It is not reported again if `is_outage_alerted` is set.
     """
     if answer.serves_here or any(problem.code in ABSENCES for problem in problem_set.problems):
         return problem_set
@@ -155,8 +155,9 @@ def check_interval(*, has_open_problem: bool, backup_age: timedelta | None) -> t
     """Return the interval between etcd health checks. `backup_age` is the age of the latest backup, or None if there
     are no members to compare.
 
-    The interval is shortened while waiting for hashes. Otherwise a two-minute timer would check only every six minutes
-    and could miss the compaction that covers the backup.
+    The interval is shorter while a problem is open, and while the members' hashes are expected to become comparable.
+    With the usual interval, a two-minute timer would check only every six minutes and could miss the compaction that
+    covers the backup.
     """
     earliest, latest = HASHES_SHOW
     awaits_hashes = backup_age is not None and earliest <= backup_age < latest

@@ -46,8 +46,8 @@ class UnitResult(NamedTuple):
 
     @property
     def needs_no_alert(self) -> bool:
-        """Whether no alert is needed, either because the run reported its own error or because the result is `success`.
-        The latter means that the next run has started and will report a killed run itself.
+        """Whether the alert can be skipped. This is the case if the run reported its own error, or if the result is
+        `success`. A `success` result means that the next run has already started and will report a killed run itself.
         """
         is_own = self.status.isdecimal() and ExitStatus.USAGE <= int(self.status) < _FIRST_OF_SYSTEMD
         return self.result == "success" or (self.result == "exit-code" and is_own)

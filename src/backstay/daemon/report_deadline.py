@@ -1,5 +1,5 @@
-"""Compute the deadline by which an agent or maintenance host must publish its metrics again, so that Prometheus can
-detect a stopped timer from a stale metrics file.
+"""Computes the deadline by which an agent or maintenance host must publish its metrics again. If the deadline passes,
+Prometheus can detect that the timer has stopped and the metrics file is stale.
 """
 
 import re

@@ -71,8 +71,8 @@ def _pause_after(result: RunResult, last_pause: float) -> float:
 
 @contextmanager
 def _only_one(cluster: str, access: Access) -> Iterator[None]:
-    """Ensure that only one service process runs on this host, because cron would otherwise start another one each time.
-    Raise `RunAtWork` if one is already running.
+    """Ensure that this host runs only one service for the cluster in this role, because cron would otherwise start
+    another one each time. Raise `RunAtWork` if one is already running.
     """
     file = access.configuration_file()
     configuration = load(file)

@@ -1,8 +1,8 @@
-"""Compute the backup health assessment that `status` shows, and pass it on to the alerts, metrics and operations
+"""Computes the backup health assessment that `status` shows, and passes it on to the alerts, metrics and operations
 record.
 
-A run that did work always queries the repositories. Other runs do so only every few hours, or when something has
-changed.
+The repositories are queried after each run that attempted a backup. Other runs query them only every few hours, or when
+something has changed.
 """
 
 import hashlib
@@ -117,8 +117,8 @@ class RunVerdict:
         return status
 
     def problem_labels(self, memory: RunMemory) -> Sequence[tuple[str, str]]:
-        """Return the metric labels for the problems in the last health assessment, and for the problems of a run that
-        exited before it could make a new assessment.
+        """Return the metric labels for the current problems. These include the problems in the last health assessment,
+        and those of any run that exited before it could make a new assessment.
         """
         own = problems_of_host(self._cluster, self._state, memory, is_running=False)
         labels = ((problem.copy, code) for problem in own for code in (PROBLEM_OPEN.code, problem.code))
@@ -141,8 +141,10 @@ class RunVerdict:
         self._alerts.send(VERDICT, problem_set)
 
     def _alert_unsaved_changes(self, status: ClusterStatus, report: AgentReport, etcd: EtcdAnswer) -> None:
-        """Send an alert if changes are not being archived. A host that was powered off gets one run to catch up, and no
-        alert is sent if etcd is down or all backups are failing, because those have their own alerts.
+        """Send an alert if changes are not being archived.
+
+        A host that was powered off gets one run to catch up first. No alert is sent if etcd is down or all backups are
+        failing, because those problems have their own alerts.
         """
         if self._promise.changes_kept is None:
             return

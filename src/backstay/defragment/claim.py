@@ -1,5 +1,5 @@
-"""Coordinate scheduled defragmentation through an etcd key, with which exactly one host claims a round and signals
-success to the other hosts.
+"""Coordinates scheduled defragmentation through an etcd key. One host claims a round by creating the key, and later
+updates it to signal success to the other hosts.
 
 The key is attached to a lease so that it expires after the window in which the round may start.
 """

@@ -115,8 +115,10 @@ def _locked(path: Path) -> Iterator[os.stat_result]:
 
 
 def _content(database: Database) -> Callable[[], Buckets]:
-    """Return a function that yields the buckets to copy. Compacted key-value records are omitted if they have gaps in
-    their versions, because etcd would otherwise compute incorrect version numbers.
+    """Return a function that yields the buckets to copy.
+
+    If the key versions have gaps, compacted records are omitted, because etcd would otherwise compute incorrect version
+    numbers. They are kept if etcd has already stored incorrect versions.
     """
     gap = last_version_gap(database)
     return partial(compacted_buckets if gap and not is_miscounted(database, gap) else _buckets, database)

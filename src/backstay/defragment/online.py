@@ -83,16 +83,18 @@ def _planned(members: Sequence[Member], options: ConnectionOptions, clock: Clock
 
 
 def require_permission(options: ConnectionOptions, planned: Round, clock: Clock) -> None:
-    """Raise `PermissionDenied` unless the user is allowed to defragment. Any user can compact, so HashKV is used as the
-    test because it also requires the root role.
+    """Raise `PermissionDenied` unless the user is allowed to defragment.
+
+    A successful compaction would not show this, because any user can compact. The check calls HashKV instead, which
+    requires the root role just as defragmentation does.
     """
     with Client(options.only(planned.turns[0].endpoint), clock=clock) as client:
         client.maintenance.hash_kv()
 
 
 def compact(options: ConnectionOptions, revision: int, clock: Clock, save_history: SaveHistory) -> None:
-    """Compact the revision history before `revision`, which does not affect the current values of keys. It is not an
-    error if the history has already been compacted.
+    """Call `save_history` and then compact the revision history before `revision`. This does not affect the current
+    values of keys. It is not an error if the history has already been compacted.
     """
     save_history(options, revision)
     with Client(options, clock=clock) as client, suppress(errors.RevisionCompacted):
@@ -119,8 +121,10 @@ def _turn_of(
     require_lock: Callable[[], None],
     rules: Rules | None = None,
 ) -> Defragmented:
-    """Defragment one member of a newly planned round. A leader first transfers leadership if the write rate allows it,
-    or unconditionally if `must_follow` is true.
+    """Defragment one member of a newly planned round.
+
+    If the member is the leader, it first tries to transfer leadership, provided that the write rate allows it. With
+    `must_follow`, the write rate is ignored, and the member is not defragmented while it is the leader.
     """
     require_lock()
     successor = hand_over(options, planned, turn, clock, must_follow=must_follow) if turn.is_leader else ""
@@ -228,7 +232,9 @@ def run_round(
 
     If `save_history` is given, the round starts with a compaction. `root` is this host's root directory, used to check
     the disk space of local members. Scheduled rounds pass `rules`, and `skip` is called for each member that the rules
-    exclude. Raise `ClusterBusy`, `CompactionRefused`, `TargetFull` or the same errors as `take_turn`.
+    exclude.
+
+    This function can raise `ClusterBusy`, `CompactionRefused`, `TargetFull` and the same errors as `take_turn`.
     """
     if rules is not None:
         require_safe(planned, rules)
@@ -270,7 +276,11 @@ def run_round(
 
 @contextmanager
 def _alone(options: ConnectionOptions, planned: Round, clock: Clock) -> Iterator[Callable[[], None]]:
-    """Hold the cluster-wide defragmentation lock. Yield a function that raises `DefragmentRefused` if the lock has been lost."""
+    """Hold the cluster-wide defragmentation lock. Yield a function that raises `DefragmentRefused` if the lock has been
+    lost.
+
+    The lock is not taken during a NOSPACE alarm, because its key cannot be written.
+    """
     if planned.has_no_space:
         yield lambda: None
         return

@@ -19,7 +19,8 @@ _EVERY_ADDRESS = ("0.0.0.0", "::")
 
 def require_room_for_copy(member: Client, root: Path) -> None:
     """Raise `TargetFull` if `member` runs on this host and does not have enough disk space for a copy of its database.
-    The disks of remote members cannot be checked.
+
+    The check is skipped for remote members, whose disks cannot be inspected, and while a NOSPACE alarm is active.
     """
     (endpoint,) = member.options.endpoints
     if (directory := local_directory(endpoint, root)) is None:

@@ -81,9 +81,9 @@ def reason_to_skip(turn: Turn, space: DiskSpace, rules: Rules, *, members: int) 
 def transfers_leadership(writes_per_second: float, *, must_follow: bool) -> bool:
     """Decide whether the leader should transfer leadership before it is defragmented.
 
-    During a transfer, Raft drops writes forwarded by followers, and their clients time out. This is likely in a busy
-    cluster, whereas a leader that is being defragmented still replicates those writes. A busy leader therefore keeps
-    its role unless `must_follow` is true.
+    During a transfer, Raft drops writes forwarded by followers, and their clients time out. This is likely to happen in
+    a busy cluster. In contrast, a leader that is being defragmented still replicates those writes. A busy leader
+    therefore keeps its role unless `must_follow` is true.
     """
     return must_follow or writes_per_second <= BUSY_WRITES_PER_SECOND
 

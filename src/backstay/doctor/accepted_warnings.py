@@ -30,7 +30,8 @@ NEVER_ACCEPTED = {
 def why_not_acceptable(code: str) -> str:
     """Return the reason why findings with `code` cannot be suppressed, or an empty string if they can.
 
-    The declared severity is used because `doctor` displays backup errors as warnings.
+    The severity is taken from the catalogue rather than from the finding, because `doctor` displays backup errors as
+    warnings.
     """
     kind = catalogue().get(code)
     if kind is None:

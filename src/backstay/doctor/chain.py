@@ -51,8 +51,10 @@ class Fault:
 
 
 def find_cause[F: Fault](faults: Iterable[F]) -> F | None:
-    """Return the root cause: the fault in the deepest broken layer that explains the faults above it. Urgent faults
-    take priority, and if no layer is broken, a risk or delay is returned.
+    """Return the root cause, which is normally the fault in the deepest broken layer that explains the faults above it.
+
+    Urgent faults take priority. If the cause is only a timeout, the deepest delay is returned instead, if there is one.
+    If no layer is broken, the result is a risk, a delay or None.
     """
     ordered = sorted(faults, key=lambda fault: (fault.link, fault.rank))
 

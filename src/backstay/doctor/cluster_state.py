@@ -16,7 +16,8 @@ from backstay.verdict.state import HERE, ClusterState, Data, MemberState, RaftLo
 def state_of(facts: Facts) -> ClusterState:
     """Return the cluster state as observed by `doctor`, with this host's member first.
 
-    A member's data is known only if the probe compared it, or from the revision in the member's response.
+    Information about a member's data comes from the probe's comparison if there was one, and otherwise only from the
+    revision that the member reported.
     """
     members = _as_listed(members_of(facts))
     compared = facts.compared if isinstance(facts.compared, ClusterState) else ClusterState(members=())
@@ -62,11 +63,11 @@ def members_of(facts: Facts) -> list[MemberState]:
 
 
 def _as_listed(members: list[MemberState]) -> list[MemberState]:
-    """Reconcile `members` with the member list of the first member, if that member is healthy. Listed members that
-    could not be queried are added.
+    """Reconcile `members` with the member list reported by the first member, if that member is healthy. Listed members
+    that could not be queried are added.
 
-    An unreachable host that is not in the list is dropped, even if an old setting mentions it. The exception is after
-    data loss, when the list cannot be trusted.
+    An unreachable host that is not in the list is dropped, even if an old setting mentions it. After data loss, such
+    hosts are kept because the list cannot be trusted.
     """
     own, *others = members
     if not own.serves or not own.lists:
@@ -149,8 +150,10 @@ def _with_answer(member: MemberState, answer: Answer) -> MemberState:
 
 
 def _with_common_revision(members: list[MemberState], read: Mapping[str, MemberState]) -> dict[str, MemberState]:
-    """Propagate recomputed hashes. The probe rehashes one member of each cluster at this host's revision, so members
-    with identical data need the new hash too in order to still compare as equal.
+    """Copy recomputed hashes to the members that have the same data.
+
+    The probe rehashes only one member of each cluster at this host's revision. Members with identical data need the new
+    hash too, or they would no longer compare as equal.
     """
     serving = [member for member in members if member.serves and member.host in read]
     rehashed = [member for member in serving if read[member.host].hash != member.hash]
@@ -163,8 +166,10 @@ def _with_common_revision(members: list[MemberState], read: Mapping[str, MemberS
 
 
 def _as_read(member: MemberState, read: MemberState | None, own: MemberState) -> MemberState:
-    """Merge the probe's results into a member's state. If this host has lost its data, a member that started as a new
-    single-member cluster at the same time is assumed to have lost its data too.
+    """Merge the probe's results into a member's state.
+
+    If this host has lost its data, any member that has also started as a new single-member cluster is assumed to have
+    lost its data too.
     """
     if read is not None:
         member = replace(member, hash=read.hash, log=read.log, revision=read.revision or member.revision)

@@ -94,8 +94,8 @@ class Diagnosis:
     explains: tuple[str, ...] = ()
     unknowns: tuple[Unknown, ...] = ()
     own_summary: str = ""
-    """The summary without its note that the state of other hosts is unknown, for callers that can see those hosts.
-    Empty if there is no such note.
+    """A version of `summary` for callers that can see the other hosts. It omits the note that the state of those hosts
+    is unknown, and is empty if `summary` has no such note.
     """
     background: Background = field(default_factory=Background)
     is_unfinished: bool = False
@@ -114,7 +114,11 @@ class Diagnosis:
 
 
 def run_checks(checks: Iterable[Check], facts: Facts) -> tuple[Finding, ...]:
-    """Run `checks` and return their findings, most severe first. Findings of equal severity keep the order of the checks."""
+    """Run `checks` and return their findings, most severe first. Findings of equal severity keep the order of the
+    checks.
+
+    If reading the host timed out, only the check for unresponsive mounts is run.
+    """
     checks = (disk.mounts,) if facts.blocked is not None else checks
     with _known_files(facts):
         found = dict.fromkeys(finding for check in checks for finding in check.examine(facts))
@@ -143,7 +147,9 @@ def diagnose_with(checks: Sequence[Check], facts: Facts, skipped: Collection[str
 
 
 def of_checks(sheet: FactSheet, checks: Collection[Check]) -> FactSheet:
-    """Remove the highlighting from rows whose checks the user skipped, because it would be confusing when no fault was found."""
+    """Remove the highlighting from the fact sheet rows whose checks the user skipped. A highlighted row would be
+    confusing when no fault was found.
+    """
     left_out = {row for row, check in _CHECK_OF_ROW.items() if check not in checks}
     return FactSheet(tuple(replace(one, is_marked=False) if one.row in left_out else one for one in sheet.cells))
 

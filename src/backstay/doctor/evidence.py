@@ -91,7 +91,9 @@ def past_of(members: Sequence[Vitals]) -> tuple[str, ...]:
 
 
 def _most_relevant_line(logs: Sequence[Traces], shown: str) -> str:
-    """Describe the most recent fatal log line, or otherwise the most frequent warning or error."""
+    """Describe the most recent fatal log line, or otherwise the most frequent warning or error. Return an empty string
+    if there is no such line or if `shown` already quotes it.
+    """
     if fatal := [(one.fatal, one.member) for one in logs if one.fatal]:
         line, member = max(fatal, key=lambda pair: pair[0].last)
     elif complaints := [(one.complaint, one.member) for one in logs if one.complaint]:

@@ -148,8 +148,8 @@ class OtherStore(NamedTuple):
 
 
 class EarlierHistory(NamedTuple):
-    """A backup whose revision history the running cluster does not continue, or whose keys the cluster has lost. `why`
-    describes the evidence.
+    """A backup that contains data that the running cluster has lost: either the cluster's revision history does not
+    continue from the backup, or keys are missing. `why` describes the evidence.
     """
 
     revision: int
@@ -215,8 +215,8 @@ class LargeKey(NamedTuple):
 
 
 class PrivatePath(NamedTuple):
-    """A file or directory that should be readable only by its owner. `is_shielded` is true if its mode does not
-    effectively give other users access.
+    """A file or directory that should be readable only by its owner. `is_shielded` is true if other users cannot access
+    it in practice, whatever its mode.
     """
 
     path: Path
@@ -404,8 +404,8 @@ class Facts:
     compared: Maybe[ClusterState] | None = None
     """A comparison of this host's member with the other members, made if they are serving requests without it."""
     saved: Maybe[ClusterState] | None = None
-    """The state of the files and latest backup of a member that is not serving requests, collected if `doctor` has to
-    recommend one of them.
+    """The state of this member's files and of its latest backup. It is collected only if the member is not serving
+    requests and `doctor` has to recommend one of the two as the restore source.
     """
     other_etcds: Maybe[tuple[OtherEtcd, ...]] = ()
     survivors: tuple[Survivor, ...] = ()
@@ -422,7 +422,7 @@ class Facts:
     kubelet_log: Maybe[Log] | None = None
     server_log: Maybe[Log] | None = None
     probe_failure: str = ""
-    """The message of the kubelet Event for the failed probe that has just caused etcd to be killed."""
+    """The message of the kubelet Event, if the kubelet has just killed etcd because a probe failed."""
     last_exit: ContainerExit | None = None
     """The last exit of etcd's container. This is read only if etcd is not serving requests or has restarted within the
     last hour.
@@ -458,8 +458,8 @@ class Facts:
 
     @property
     def selected_dir(self) -> Path | None:
-        """The data directory of the examined etcd if the host has several, so that the journals of the other instances
-        can be ignored.
+        """The data directory of the examined etcd, if it was started manually or the host has several instances. It is
+        used to ignore the journals of other instances.
         """
         if self.kind is InstallationKind.MANUAL:
             return self.data_dir
@@ -565,7 +565,7 @@ class Facts:
 
     @property
     def serving_peers(self) -> list[Answer]:
-        """The responses from members on other hosts that have quorum."""
+        """The responses from those members on other hosts that are serving requests, which shows that they have quorum."""
         return [answer for answer in self.peer_answers if answer.serves]
 
     @property

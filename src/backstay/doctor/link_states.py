@@ -88,8 +88,8 @@ def _why_broken(link: Link, faults: Sequence[ProvenFault], facts: Facts) -> str:
 
 
 def _fact_of(fault: ProvenFault, facts: Facts) -> str:
-    """Describe a fault in one line. The finding's subject is usually just a file or log, so it is included only if it
-    identifies one of several members.
+    """Describe a fault in one line. The finding's subject is usually just a file or log, so it is omitted. It is
+    included for delays and unreachable members, because it then identifies the member.
     """
     if fault.role is Role.DELAY or fault.rule.cause == quorum.unreachable.cause:
         return fault.proof.sentence

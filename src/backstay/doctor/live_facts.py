@@ -37,8 +37,8 @@ class Answer:
 
     @property
     def is_restored(self) -> bool:
-        """Whether the cluster was created by a restore. Otherwise the revision cannot exceed the Raft index, because
-        each revision requires a Raft log entry.
+        """Whether the cluster was created by a restore, judging by a revision that exceeds the Raft index. That is
+        impossible without a restore, because each revision requires a Raft log entry.
         """
         return self.raft_index < self.revision
 

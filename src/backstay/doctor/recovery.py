@@ -1,7 +1,7 @@
-"""Turn the cluster health assessment into recovery advice for this host, explaining from where a member with lost or
-corrupt data can be restored.
+"""Turn the cluster health assessment into recovery advice for this host. If a member's data is lost or corrupt, the
+advice explains where to restore it from.
 
-All decisions about data are made in `verdict`. This module selects the wording and the command that suits the way etcd
+The `verdict` package decides which data to use. This module chooses the wording, and a command that suits the way etcd
 is installed.
 """
 
@@ -104,8 +104,8 @@ def _begins_recovery(command: Command) -> bool:
 
 
 def _start_kubelet(facts: Facts) -> Advice | None:
-    """Return the advice for starting the kubelet, or None if that is unsafe. The kubelet also starts etcd, which must
-    not create an empty cluster or serve data from a diverged history.
+    """Return the next step towards starting the kubelet, or None if starting it is unsafe. The kubelet also starts
+    etcd, which must not create an empty cluster or serve data from a diverged history.
     """
     if (guard := forbid_new_cluster(facts)) is not None:
         return guard
@@ -212,7 +212,9 @@ def _recover_first(facts: Facts) -> str:
 
 
 def all_hosts(facts: Facts) -> str:
-    """Return the `--hosts` value that covers all members, or an empty string if the members are pods or share a host."""
+    """Return the `--hosts` value that covers all members. The result is empty if there is only one member, or if the
+    members are pods or share a host.
+    """
     own = [host_of(url) for url in urls_of(facts.flags, ADVERTISED)[:1]]
     hosts = sorted({*own, *(peer.host for peer in facts.peers)} - {"", "localhost"})
     is_apart = len(hosts) > len(facts.peers) > 0 and not any(map(is_pod_address, hosts))
@@ -220,8 +222,8 @@ def all_hosts(facts: Facts) -> str:
 
 
 def other_etcd_first(facts: Facts) -> Decision | None:
-    """Return the advice to examine an unreachable member that is another etcd instance on this host, for which SSH
-    would not help. Return None if there is no such member.
+    """Return the advice to examine another etcd instance on this host if that instance is an unreachable member, or
+    None otherwise. SSH would not help in this case.
     """
     silent = {peer.name for peer in facts.peers if not peer.listens}
     return next((examine_other_etcd(etcd) for etcd in _members_on_this_host(facts) if etcd.name in silent), None)
@@ -456,8 +458,8 @@ def ask_the_others(facts: Facts) -> Decision:
     )
     if not _is_damaged(facts) or first.listens or facts.installation is None or not facts.is_recoverable:
         return Decision(task, doctor_on(first.host, facts), unknown)
-    # Each host with corrupt data refers to the next host in alphabetical order, so that the advice cannot become
-    # circular.
+    # A host with corrupt data points the operator to the next host in alphabetical order, so that the advice cannot
+    # become circular.
     task = advice(
         "{}run doctor on {} and follow its advice to start etcd. If the data there is also corrupt, run `sudo "
         "backstay recover --look` on each host. Then pass each output line to doctor on this host with --seen LINE "
@@ -478,8 +480,8 @@ def _was_on_this_host(peer: Peer, facts: Facts) -> bool:
 
 
 def _go_on_without_peers(facts: Facts) -> Decision:
-    """Return the advice for missing members that were all on this host, so that there is no other host to check. An
-    installer may have run a temporary member here.
+    """Return the advice for the case where all missing members were on this host, which leaves no other host to check.
+    An installer may have run a temporary member here.
     """
     names = [peer.name for peer in facts.peers]
     task = advice(
@@ -511,7 +513,8 @@ def from_survivors(facts: Facts) -> tuple[str, Advice]:
         first = _next_to_stop(
             [*running, *(one for one in members if lacks_data(one) and not lines[one.name].stands_by)]
         )
-        # A vote for another host is binding, so specify a founding member only if no other member can have data.
+        # A vote for another host is binding. A member without data therefore votes for a specific founding member only
+        # if no other member can have data.
         has_rival = first not in running and sum(not lacks_data(member) for member in members) > 1
         return summary, _stand_by(lines[first.name], "" if has_rival else running[0].name, facts)
     empty = (Source.of_member(one.host, at_revision(one.revision)) for one in members if one.revision == FIRST_REVISION)
@@ -543,7 +546,7 @@ def _bootstrap_by_hand(chosen: Survivor, lines: Sequence[Survivor], facts: Facts
     if not chosen.is_whole:
         summary = "None of the members has intact data, so the cluster must be restored from a backup"
     others = {line.name: line for line in lines if line is not chosen}
-    # The founding member can use at most one vote that does not specify a founder.
+    # The founding member can use at most one vote that was cast without `--for`.
     undecided = [line for line in others.values() if not line.founder]
     free = [line for line in others.values() if not line.stands_by or line in undecided[1:]]
     if free:
@@ -601,8 +604,10 @@ def _continue_on(facts: Facts, other: MemberState) -> Command:
 
 
 def _best_source(facts: Facts) -> RestoreSource | None:
-    """Return the member's own files or the latest backup, whichever contains all of the other's data. Return None if
-    neither does or this cannot be determined.
+    """Choose between the member's own files and the latest backup. If both exist, return the one that contains all of
+    the other's data, or None if that cannot be established.
+
+    After confirmed data loss, return the backup from before the loss instead.
     """
     own, backup = facts.stored.source if isinstance(facts.stored, StoredFacts) else None, facts.newest_backup
     if backup is None:
@@ -625,8 +630,8 @@ def _file_before_loss(facts: Facts, earlier: EarlierHistory) -> RestoreSource | 
 
 
 def _named_backup(facts: Facts, source: RestoreSource | None) -> Command:
-    """Return the `recover` options for a backup in a `--backups` directory. `--roll-forward` is added if the member's
-    WAL can supply the later writes.
+    """Return the `recover` options for a backup in a `--backups` directory. If the member still has a WAL,
+    `--roll-forward` is added to replay the writes made after the backup.
     """
     if source is None or not any(source.path.is_relative_to(directory) for directory in facts.named_backups):
         return Command("")

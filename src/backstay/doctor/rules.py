@@ -118,7 +118,9 @@ _OF_PROCESS = (
     disk.write_forbidden,
     settings.unreadable,
     settings.refused,
-    data.elsewhere,  # etcd is denied access to a directory that it should not be using.
+    # Comes before the permission rules, because etcd may be denied access to a directory that it should not be using
+    # at all.
+    data.elsewhere,
     disk.closed_to_etcd,
     disk.mode_refused,
     process.program_unusable,
@@ -204,7 +206,7 @@ class ProvenFault(Fault):
 
 
 def place_of(rule: Rule) -> Fault:
-    """Return the position that `rule` has in the dependency chain when it identifies a cause."""
+    """Return the position of `rule` in the dependency chain, assuming that the rule identifies a cause."""
     return Fault(link=rule.link, role=Role.CAUSE, rank=RULES.index(rule))
 
 

@@ -49,7 +49,8 @@ def repair(
     edit is not possible, return manual instructions instead.
 
     An etcd that has lost its data would start as a new, empty cluster, so the repair also sets
-    `--initial-cluster-state=existing`, unless it provides the data in `keys_from`.
+    `--initial-cluster-state=existing`. The flag is not set if this may be etcd's first start, or if `keys_from`
+    supplies the data.
     """
     if isinstance(facts.stored, Unknown):
         return facts.stored
@@ -57,7 +58,8 @@ def repair(
     # A repair cannot start an etcd that is run manually.
     if etcd is None or (etcd.start_command and not etcd.process):
         return by_hand(facts, proof)
-    # A multi-member configuration may be waiting for its first start, unless the cluster has been backed up before.
+    # If the settings list several members and the cluster has never been backed up, it may still be waiting for its
+    # first start.
     is_first_start = facts.is_new or (etcd.member_count > 1 and not facts.remembered_members)
     would_bootstrap = facts.has_no_log and not is_first_start and keys_from is None
     draft = Draft(facts.root, etcd)
@@ -90,8 +92,8 @@ def forbid_new_cluster(facts: Facts) -> Advice | None:
 
 
 def choose_manifest(program: str, facts: Facts) -> Decision | None:
-    """Ask the operator to choose if several different manifests for `program` were found, because an old one may
-    specify an older version. Otherwise return None.
+    """Return a task to select the correct manifest if several different ones were found for `program`, or None
+    otherwise. The choice matters because an old manifest may specify an older version.
     """
     if not (paths := facts.differing_manifests.get(program)):
         return None

@@ -98,13 +98,13 @@ def _always(facts: Facts) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Signature:
-    """A log signature. A line that contains one of the phrases in `says` confirms the finding `proves`. If set,
+    """A log signature. A line that contains one of the signature's phrases confirms the finding `proves`. If set,
     `remedy` overrides the finding's remedy.
 
     * `beside`: additional words, one of which must also appear in the line
     * `applies`: whether the message has this meaning on this host; if not, later signatures can match
     * `holds`: whether the problem still exists
-    * `ended_by`: phrases in a later line that show that the problem has been resolved
+    * `ended_by`: phrases that show that the problem has been resolved if they appear in a later line
     """
 
     proves: FindingKind
@@ -191,11 +191,11 @@ def _has_served(facts: Facts) -> bool:
 
 
 def _has_failed_at_start(facts: Facts) -> bool:
-    """Check whether one of the unit's commands failed before etcd's latest start, or after etcd was ready but before
-    systemd considered the unit started.
+    """Check whether one of the unit's commands failed during startup. This means either before etcd's latest start, or
+    after etcd was ready but before systemd considered the unit started.
 
-    This excludes a failed `ExecStop=`, which systemd reports with the same message, and a command that was waiting for
-    an etcd without a leader.
+    A failed `ExecStop=` does not count, although systemd reports it with the same message. Nor does a command that
+    failed while waiting for an etcd that had no leader.
     """
     steps = _steps(facts)
     while steps[-1:] == ["Starting "]:  # Ignore systemd's retry attempts.
@@ -327,8 +327,8 @@ ABOUT_FILES = (
     *(FEW_FILES, THREADS_REFUSED, PROGRAM_UNUSABLE, PROGRAM_INCOMPATIBLE),
     *(NOTICE_IGNORED, UNIT_COMMAND_FAILED, PROCESSOR_UNSUPPORTED),
 )
-"""Findings for which a log message is no longer evidence if etcd's settings, certificates, binary or file ownership
-have changed since it was logged.
+"""Findings whose log evidence can become outdated. An earlier log message no longer confirms them once etcd's settings,
+certificates, binary or file ownership have changed.
 """
 
 _FAILS = KUBELET_FAILS

@@ -1,5 +1,5 @@
-"""Select the doctor findings that `backstay run` alerts on between backups because they indicate an impending outage.
-This module does no I/O.
+"""Select the doctor findings that indicate an impending outage, so that `backstay run` can alert on them between
+backups. This module does no I/O.
 
 These checks run unattended, so they wait longer than `doctor` before reporting a problem. A reboot or a single stall
 does not trigger an alert.
@@ -46,7 +46,7 @@ lazy from backstay.doctor.subjects import disk, process, quorum, quota, stalls, 
 ABSENCE_SECONDS = 15 * 60
 """How long a member must be unavailable before an alert is sent. This is longer than a reboot takes."""
 STALL_SECONDS = 4 * 60
-"""How long a stall that has not recurred must last before an alert is sent, so that two checks must detect it."""
+"""How long a one-off stall must last before an alert is sent. The value ensures that two checks have detected the stall."""
 SETTLING_SECONDS = 6 * HOUR
 """The delay before a low-space warning is resolved, because free space fluctuates. The warning is resolved sooner if
 significant space is freed.
@@ -73,7 +73,8 @@ _OF_DATABASE = _codes(
 class WatchResult(NamedTuple):
     """The result of one monitoring check.
 
-    `findings` should be alerted on. `undecided` contains the codes of problems that are not known to be resolved.
+    `findings` contains the problems to alert on. `undecided` contains the codes of problems that may or may not have
+    been resolved.
     """
 
     findings: tuple[Finding, ...]
@@ -158,8 +159,8 @@ def _absences(facts: Facts) -> Iterator[Finding]:
 
 
 def _failure_of(member: Member, live: LiveFacts) -> str:
-    """Describe how this host's request to `member` failed. Return an empty string if no request was sent or the member
-    only denied access.
+    """Describe how this host's request to `member` failed. Return an empty string if the member only denied access, or
+    if it has client URLs but was not queried.
     """
     failed = [one for one in live.healths if one.problem and not isinstance(one.problem, process.REFUSALS)]
     own = [one.problem for one in failed if share_an_endpoint([str(one.endpoint)], member.client_urls)]
@@ -200,7 +201,8 @@ def _differences(facts: Facts, hashes: HashHistory) -> Iterator[Finding]:
 
 
 def _refusals(facts: Facts) -> Iterator[tuple[Finding, float]]:
-    """Yield findings if every member rejects our credentials, in which case etcd's health is unknown.
+    """Yield a finding for each member that rejects backstay's credentials, but only if no member returned its status.
+    etcd's health is unknown in that case.
 
     A wrong password does not trigger an alert here because the backup alert already covers it.
     """

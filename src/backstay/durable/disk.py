@@ -147,8 +147,8 @@ class LocalDisk:
 
 
 def write_at_once(descriptor: int, buffers: Buffers) -> None:
-    """Append `buffers` without free-space checks or throttling. The embedded server uses this because it is the etcd
-    that those limits protect.
+    """Append `buffers` without free-space checks or throttling. Those limits exist to protect etcd, so the embedded
+    server, which takes etcd's place, is exempt from them.
     """
     for batch, _ in _batches(buffers):
         _write_fully(descriptor, batch)

@@ -9,7 +9,7 @@ from backstay.durable.mounts import mount_of
 from backstay.runtime.kubelet_settings import KubeletSettings, read_kubelet_settings
 
 _USUAL_PERCENT = 15
-"""The kubelet's default for `imagefs.available`, which is higher than that for `nodefs.available`."""
+"""The kubelet's default eviction threshold for `imagefs.available`. It is higher than the default for `nodefs.available`."""
 _RANCHER_PERCENT = 5
 """The default eviction threshold of k3s and RKE2."""
 _RANCHER = ("var/lib/rancher/k3s/agent", "var/lib/rancher/rke2/agent")

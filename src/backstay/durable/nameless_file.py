@@ -1,7 +1,8 @@
-"""Anonymous temporary files. The kernel removes them however the process exits, so they can hold unencrypted Secrets.
+"""Anonymous temporary files. The kernel removes them even if the process is killed, so they can hold unencrypted
+Secrets.
 
-A file is normally stored on the disk of its directory. If enough memory is available, it stays in memory when that disk
-is too full or is used by etcd, whose writes we must not delay.
+A file is normally stored on the disk of its directory. If that disk is too full, or if writing to it could delay etcd,
+the file stays in memory as long as enough memory is available.
 """
 
 import errno
@@ -29,8 +30,8 @@ class NamelessFile(io.FileIO):
     """An anonymous temporary file that starts in memory and moves to the disk of `directory` as it grows. Methods may
     raise `OSError`.
 
-    The move preserves the file descriptor, but not duplicates of it. A caller that bypasses `write` must therefore fix
-    the location first with `require`, `expect` or `move_to_disk`.
+    The file descriptor remains valid after the move, but duplicates of it still refer to the old file. A caller that
+    bypasses `write` must therefore choose the location first, with `require`, `expect` or `move_to_disk`.
     """
 
     def __init__(self, directory: Path) -> None:

@@ -15,7 +15,9 @@ from backstay.text.values import size_text
 
 
 class RoomRefusedError(OSError):
-    """The remaining space is reserved for etcd or the kubelet. Callers handle this error like a full disk."""
+    """An error indicating that the remaining disk space is reserved for etcd or the kubelet. Callers handle it like a
+    full disk.
+    """
 
 
 def refuse_occupied(target: Path) -> None:

@@ -1,4 +1,4 @@
-"""Enforce space limits on all writes so that backstay does not fill the disk of a running etcd (see
+"""Enforce space limits on writes so that backstay does not fill the disk of a running etcd (see
 docs/reference/host.md).
 
 `LocalDisk` checks the limits as a file grows, and `free_space.require_room` checks them before a long operation.

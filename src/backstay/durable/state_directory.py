@@ -64,8 +64,8 @@ class StateDirectory:
         return self.path / "changes-cache" / repository_id
 
     def secrets_of(self, configuration_file: Path) -> Path:
-        """Return the directory that holds the private keys and secret files for a backstay.toml that is inside a git
-        working tree.
+        """Return the directory for the private keys and secret files of `configuration_file`. It is used when that file
+        is inside a git working tree.
         """
         digest = hashlib.sha256(os.fsencode(configuration_file)).hexdigest()
         return self.secrets / f"{configuration_file.stem}-{digest[:8]}"
@@ -87,7 +87,7 @@ class StateDirectory:
 
     @property
     def key_custody(self) -> Path:
-        """The record of which private key files are or were on this host, and which keys have a tested copy."""
+        """The record of the private key files that this host has or once had, and of the keys for which a copy has been tested."""
         return self.path / "key-custody"
 
     @property
@@ -97,7 +97,7 @@ class StateDirectory:
 
     @property
     def confirmed_marks(self) -> Path:
-        """The directory with an empty file for each backup that the operator has deleted from this host."""
+        """The directory with an empty file for each backup whose deletion an operator has requested on this host."""
         return self.path / "confirmed-marks"
 
     @property
@@ -112,7 +112,9 @@ class StateDirectory:
 
     @property
     def absent_disks(self) -> Path:
-        """A fallback state directory for the fingerprints of standalone backup files whose disk is not mounted."""
+        """A fallback state directory for standalone backup files. It holds their fingerprints when the destination disk
+        is not mounted.
+        """
         return self.path / "absent"
 
     @property
@@ -122,7 +124,7 @@ class StateDirectory:
 
     @property
     def drilled_files(self) -> Path:
-        """The hashes of the backup files that etcd has served in a restore test."""
+        """The hashes of the backup files that have been loaded and served by etcd in a restore test."""
         return self.drill_times / "served"
 
     @property
@@ -201,8 +203,8 @@ class ClusterDirectory:
 
     @property
     def etcd_alert(self) -> Path:
-        """The state file of the etcd health alert. It does not use the usual prefix, because backstay 0.6.0 would treat
-        it as an alert that it could never resolve.
+        """The state file of the etcd health alert. Its name does not have the usual prefix, because backstay 0.6.0
+        would then load the alert and never be able to resolve it.
         """
         return self.path / "etcd-alert"
 
@@ -260,7 +262,7 @@ class ClusterDirectory:
 
     @property
     def record_spool(self) -> Path:
-        """The spool of entries about scheduled runs that have not yet been written to a repository's activity record."""
+        """The queue of entries about scheduled runs that are waiting to be written to a repository's activity record."""
         return self.path / "unrecorded"
 
     @property

@@ -306,7 +306,7 @@ class OtherDatabase(FormatError):
 
 
 class NoSnapshot(FormatInvalid):
-    """The file is not an etcd snapshot at all, so fetching it from elsewhere would not help."""
+    """The file is not an etcd snapshot at all, as opposed to a corrupt one, so fetching it again would not help."""
 
     def __init__(self, what: str, *, where: str, why: str = "", next_step: str = "") -> None:
         super().__init__(what, where=where, why=why, next_step=next_step or "specify an etcd snapshot")

@@ -47,7 +47,9 @@ class Route:
     is_urgent: bool = False
     """Whether the finding is reported even while backups are failing, which normally suppresses other findings."""
     is_immediate: bool = False
-    """Whether the finding is reported as soon as it is first detected, because a storage restart cannot have caused it."""
+    """Whether the finding is reported as soon as it is first detected. This is set if a restart of the storage backend
+    cannot have caused the finding.
+    """
     is_in_storage: bool = False
     """Whether `status` checks the repositories for this finding directly, ignoring the result of this host's last
     scheduled run.

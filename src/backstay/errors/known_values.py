@@ -1,4 +1,4 @@
-"""Context used to fill in suggested commands: what the current command operates on and how it was invoked.
+"""The context for filling in suggested commands: what the current command operates on and how it was invoked.
 
 For example, code that finds a corrupt object does not know the name that the user gave for the repository, so a caller
 provides it:
@@ -35,8 +35,8 @@ class Subjects(TypedDict, total=False):
 
 
 class Shell(NamedTuple):
-    """The environment in which a suggested command will be run, and the options that it needs there to act on the same
-    target as the current command.
+    """The environment in which a suggested command will be run. It includes the options that make the suggested command
+    act on the same target as the current one.
     """
 
     program: str = "backstay"

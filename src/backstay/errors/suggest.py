@@ -59,8 +59,8 @@ _SUBJECTS = {
     "pki show DIR": "certificates",
     "--directory DIR": "local_cluster",
 }
-"""Maps each placeholder to the `Subjects` field that fills it, if any. A placeholder without an option applies only to
-the first argument of a backstay command.
+"""Maps each placeholder to the `Subjects` field that fills it, if any. A placeholder that does not follow an option is
+filled only if it is the first argument of a backstay command.
 """
 
 WITH_STATE = frozenset((
@@ -120,7 +120,7 @@ class _Literal(NamedTuple):
 class _Sudo(NamedTuple):
     """A `sudo` prefix. `variables` lists the environment variables to preserve.
 
-    The command that follows is rendered without a `sudo` of its own, which would drop those variables.
+    The following command is rendered without a second `sudo`, because that would drop these variables.
     """
 
     variables: str = ""

@@ -11,8 +11,8 @@ from backstay.errors.suggest import NO_COMMAND, Command
 
 @dataclass(frozen=True, slots=True)
 class Unknown:
-    """A value that could not be determined. `what` names it, `why` gives the reason, and `look` is a read-only command
-    that the operator can run to check it.
+    """A value that could not be determined. `what` describes the value and `why` gives the reason. `inspect_command` is
+    a read-only command that the operator can run to check the value.
     """
 
     what: str

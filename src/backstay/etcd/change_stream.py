@@ -47,11 +47,11 @@ def newest_revision(kv: KV) -> int:
 
 
 def part_starts(start: int, newest: int) -> range:
-    """Split a backlog into parts and return the first revision of each.
+    """Split a backlog into parts and return the first revision of each, up to `MOST_PARTS`.
 
-    Each part starts at the last revision of the previous part, because compaction may have removed some key-value
-    records of its first revision. The last 1,000 revisions are not assigned to a part, because once a watch has caught
-    up, etcd would read again without pausing.
+    Parts overlap by one revision, because compaction may have removed some records from the first revision of a part.
+    The last 1,000 revisions are not assigned to a part, because etcd does not pause between reads once a watch has
+    caught up.
     """
     return range(start, newest - PART_REVISIONS + 1, PART_REVISIONS - 1)[:MOST_PARTS]
 
@@ -114,8 +114,9 @@ class ChangeStream:
             self._connection.narrow_windows(_PART_WINDOW)
         requires_leader = self._caller.options.requires_leader
         call = self._connection.open(methods.WATCH.path, seconds=None, token=token, requires_leader=requires_leader)
-        # The first response only confirms the watch. Cancel a part as soon as the second one arrives, because etcd
-        # would otherwise keep reading for it until we consume the part.
+        # The first response only confirms the watch, and the second contains the events. Cancel a part as soon as the
+        # second response arrives. Otherwise, etcd would keep reading revisions for that watch until the part has been
+        # consumed.
         call.read_in_pieces(at_second_answer=_CANCEL if is_part else None)
         self._calls.append(call)
         if self._is_cancelled.is_set():

@@ -1,4 +1,4 @@
-"""The synchronous etcd client, with one object per service sharing a connection.
+"""The synchronous etcd client. It has one object per etcd service, and these objects share a connection.
 
 The client is thread-safe, but each watch or snapshot stream must be read by only one thread. Another thread may cancel
 it.

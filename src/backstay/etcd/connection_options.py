@@ -16,7 +16,7 @@ lazy from backstay.etcd import timeouts
 
 DEFAULT_PORT = 2379
 CONTAINER_DOMAIN = ".docker.internal"
-"""A hostname suffix. A local container's name followed by this suffix resolves to the container's current address."""
+"""A hostname suffix for containers on this host. `NAME.docker.internal` resolves to the current address of the container NAME."""
 
 Scheme = Literal["http", "https", "unix", "unixs"]
 
@@ -193,7 +193,9 @@ class Credentials:
             )
 
     def with_defaults(self, defaults: Credentials) -> Credentials:
-        """Return these credentials with any missing TLS settings filled in from `defaults`."""
+        """Return these credentials, taking the CA, client certificate, key and server name from `defaults` where they
+        are not set.
+        """
         identity = self if self.cert else defaults
         return replace(
             self,
@@ -236,7 +238,9 @@ class ConnectionOptions:
     requires_leader: bool = False
     """Whether a member without a leader should reject calls and cancel watches instead of waiting for a leader."""
     waits_for_ready: bool = False
-    """Whether calls wait until their deadline for a previously reachable member to come back, even if it is the only endpoint."""
+    """Whether a call waits until its deadline for an unreachable member to come back, even if that member is the only
+    endpoint. This applies only to members that have responded before.
+    """
 
     def __post_init__(self) -> None:
         if not self.endpoints:

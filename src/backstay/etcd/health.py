@@ -18,9 +18,7 @@ from backstay.text.plural import counted
 from backstay.text.values import hex_id
 
 LAG_LIMIT = 1000
-"""The maximum number of Raft entries by which a member's applied index may trail the highest one for the member to be
-considered up to date.
-"""
+"""How many Raft entries a member may lag behind the highest applied index and still be considered up to date."""
 
 _HEALTH_KEY = b"health"
 _PARALLEL = 8
@@ -125,8 +123,11 @@ def choose_snapshot_member(healths: Sequence[EndpointHealth]) -> SnapshotChoice:
     that responds.
 
     Learners and members with a CORRUPT alarm are skipped, and lagging members are avoided. If quorum is lost, the
-    member with the highest applied index is chosen, because an administrator then needs that member's data, and `why`
-    explains this. Raises `NoHealthyEndpoint`, with the result from each endpoint, if no member is suitable.
+    member with the highest applied index is chosen, because its data is what an administrator needs for a recovery.
+    `why` explains the choice.
+
+    If no member is suitable, raise `NoHealthyEndpoint` with the result from each endpoint. If there is only one
+    endpoint and its check failed, raise that error instead.
     """
     answering = [health for health in healths if health.status is not None and not health.is_corrupt]
     voters = [health for health in answering if health.status is not None and not health.status.is_learner]

@@ -20,8 +20,8 @@ from backstay.text.values import MemberId, hex_id
 
 
 def own_urls_first(client_urls: Sequence[str], peer_urls: Sequence[str]) -> list[str]:
-    """Sort a member's client URLs so that those on the same host as a peer URL come first. The others may point to a
-    load balancer.
+    """Sort a member's client URLs so that those with the same host as one of its peer URLs come first. The other URLs
+    may point to a load balancer.
     """
     hosts = {urlsplit(url).hostname for url in peer_urls}
     return sorted(client_urls, key=lambda url: urlsplit(url).hostname not in hosts)
@@ -30,7 +30,9 @@ def own_urls_first(client_urls: Sequence[str], peer_urls: Sequence[str]) -> list
 def locate_members(
     members: Sequence[Member], options: ConnectionOptions, clock: Clock | None = None
 ) -> dict[MemberId, EndpointHealth]:
-    """Return the health of each member at its best address. Members without a usable address are omitted."""
+    """Return the health of each member at its best address. A member that does not respond at any address is reported
+    as failed. A member is omitted only if there is no address to try.
+    """
     advertised = {member.member_id: list(_advertised(member, options)) for member in members}
     uses = Counter(endpoint for endpoints in advertised.values() for endpoint in endpoints)
     asked = {health.endpoint: health for health in check_health(options, clock=clock)}

@@ -81,8 +81,8 @@ def _ask_all(clients: Mapping[MemberId, Client], ask: Callable[[Client], HashKV 
 
 
 def _ask_one(ask: Callable[[Client], HashKV | None], member: MemberId, client: Client) -> HashKV | None:
-    """Request a hash from `member`, or return `None` if that fails. The responder's ID is checked because several hosts
-    may advertise `localhost`.
+    """Request a hash from `member`. Return `None` if the request fails or if the member's etcd version does not store
+    hashes. The responder's ID is checked because several hosts may advertise `localhost`.
     """
     try:
         status = client.maintenance.status()

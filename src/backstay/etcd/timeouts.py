@@ -12,7 +12,7 @@ COMMAND = 5.0
 """The timeout for an ordinary request, like etcdctl's `--command-timeout`."""
 
 LONG = 60.0
-"""The timeout for requests that take longer on a large database: Defragment, Hash, HashKV, physical compaction and
+"""The timeout for requests that can take a long time on a large database: Defragment, Hash, HashKV, compaction and
 leadership transfer.
 """
 

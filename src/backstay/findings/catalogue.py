@@ -37,6 +37,6 @@ def catalogue() -> frozendict[str, FindingKind]:
 
 
 def route_of(code: str) -> Route:
-    """Return the alert routing for a finding code, or the default routing if `code` is an error code."""
+    """Return the alert routing for a finding code, or the default routing for any other code, such as an error code."""
     kind = catalogue().get(code)
     return Route() if kind is None else kind.route

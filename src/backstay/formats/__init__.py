@@ -1,7 +1,6 @@
-"""Encoders and decoders for etcd's file formats and other formats. They operate on buffers and do not use files, clocks
-or logging.
+"""Encoders and decoders for etcd's file formats and the other formats that backstay uses. They operate on buffers and
+do not use files, clocks or logging.
 
-Each module starts with a description of its layout and an example in hex. Malicious input does not cause a crash, a
-hang or unbounded allocation; it results in findings or in a `FormatError` with the offset. etcd's files are described
-in docs/formats/etcd-files.md.
+Malicious input does not cause a crash, a hang or unbounded memory allocation. Instead, it results in findings or in a
+`FormatError` that includes the offset. etcd's files are described in docs/formats/etcd-files.md.
 """

@@ -5,8 +5,8 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Acceptance:
-    """An acknowledged data loss. `since` is the time of the backup that was given up, and `until` is when the loss was
-    detected. Both are Unix timestamps.
+    """An acknowledged data loss. `since` is the time of the backup that contains the lost data, and `until` is the time
+    when the loss was detected. Both are Unix timestamps.
     """
 
     cluster: str

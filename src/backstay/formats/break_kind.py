@@ -21,8 +21,8 @@ class BreakKind(Enum):
 
     @property
     def code(self) -> str:
-        """The identifier of this kind in JSON documents, such as `went-back`. Version 0.9.0 rejects identifiers that it
-        does not know.
+        """The identifier of this kind in JSON documents, such as `went-back`. backstay 0.9.0 rejects unknown
+        identifiers, so `CHANGES_LOST` uses the identifier of `OTHER_HISTORY`.
         """
         if self is BreakKind.CHANGES_LOST:
             return BreakKind.OTHER_HISTORY.code

@@ -14,10 +14,12 @@ class ComparisonResult(Enum):
     """No history break (evidence of data loss) was found since the other backup, which is therefore allowed to expire."""
     BREAK = "break"
     REVERTED = "reverted"
-    """The host took the other backup but no longer had a local record of it."""
+    """The host took the other backup but no longer had a local record of it, which indicates that the host was rolled back."""
     NOT_COMPARED = "not compared"
     REPLACES = "replaces"
-    """A repair stored this backup to replace the other backup, which was lost. The sequence number is 0 if it is unknown."""
+    """A repair stored this backup to replace the other backup, which was lost. If the lost backup's sequence number is
+    unknown, the ID in `other` has sequence number 0.
+    """
 
 
 class Comparison(NamedTuple):

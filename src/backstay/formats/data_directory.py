@@ -111,8 +111,8 @@ class DirectoryContents:
 
 
 def received_database_name(index: int) -> str:
-    """Return the file name that a database received from the leader has until it replaces `db`. `index` is the index of
-    its Raft snapshot.
+    """Return the temporary file name for a database received from the leader. The file keeps this name until it
+    replaces `db`. `index` is the index of the corresponding Raft snapshot.
     """
     return f"{index:016x}.snap.db"
 

@@ -27,11 +27,13 @@ class MassDeletion:
     has_objects: bool
     """Whether the deleted keys are objects of a Kubernetes cluster that still exists."""
     is_reported: bool
-    """Whether this deletion is the loss that the warning reports. A held backup from another host may have been taken
-    after that loss.
+    """Whether this deletion is the data loss that the warning reports. This can be false for a held backup from another
+    host, because that backup may have been taken after the loss.
     """
     restored: float | None = None
-    """The Unix time at which a backup first contained 90% of the deleted keys again."""
+    """The Unix time of the first backup in which at least 90% of the deleted keys had been restored. Workload resources
+    are not counted.
+    """
 
     @property
     def deleted(self) -> int:

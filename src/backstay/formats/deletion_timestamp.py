@@ -28,8 +28,8 @@ _SECONDS = 1
 
 
 def is_terminating(item: KeyValue) -> bool | None:
-    """Check whether the value is an object with a `deletionTimestamp`. Return None if this is unknown because the value
-    is encrypted or corrupt.
+    """Check whether the value is an object with a `deletionTimestamp`. Return None if this cannot be determined, which
+    can happen if the value is encrypted or corrupt.
     """
     value = item.value
     # The API server never sets `deletionTimestamp` on a newly created object.

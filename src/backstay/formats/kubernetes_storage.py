@@ -26,7 +26,9 @@ _KIND = 1
 _API_VERSION = 5
 _CONTROLLER = 6
 POD_MARKS = (b'"Pod"', b"\x0a\x03Pod")
-"""Byte patterns that appear in any object owned by a pod, for the JSON and protobuf encodings."""
+"""Byte patterns for quickly ruling out objects that are not owned by a pod. An object that is owned by a pod contains
+the first pattern if it is JSON, or the second if it is protobuf.
+"""
 
 OwnerReference = Mapping[str, object]
 
@@ -51,7 +53,7 @@ def has_controller(value: bytes) -> bool:
 
 
 def _stored_owners(value: bytes) -> list[OwnerReference]:
-    """Return the owner references of a stored object, or an empty list if the object is encrypted or corrupt."""
+    """Return the owner references of a stored object, or an empty list if the object is encrypted, corrupt or CBOR-encoded."""
     with suppress(FormatError, StopIteration, ValueError, LookupError, TypeError, RecursionError):
         if not value.startswith(PROTOBUF_MAGIC):
             return [{**owner} for owner in json.loads(value)["metadata"]["ownerReferences"]]

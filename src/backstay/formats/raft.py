@@ -226,8 +226,9 @@ def fields(data: bytes, known: dict[int, int], subject: str) -> list[tuple[int, 
     """Return (number, value) for each field listed in `known`, which maps field numbers to wire types. Other fields are
     skipped.
 
-    Raises `FormatError` if the message is malformed, or, mentioning `subject`, if a known field has the wrong wire
-    type. etcd's decoders also reject a wrong wire type, and the check distinguishes similar messages.
+    Raises `FormatError` if the message is malformed or a known field has the wrong wire type. `subject` is the name of
+    the message for the wire type error. etcd's decoders also reject a wrong wire type, and the check distinguishes
+    similar messages.
     """
     found: list[tuple[int, int | bytes]] = []
     position, end = 0, len(data)

@@ -59,8 +59,8 @@ class KeyspaceTotals:
     live_key_count: int = 0
     last_revision: int = 0
     has_empty_key: bool = False
-    """Whether the live keys include the empty key that a restore writes to bump the revision. etcd's `snapshot status`
-    counts this key.
+    """Whether the live keys include the empty key, which a restore writes to bump the revision. etcd's
+    `snapshot status` counts this key.
     """
     last_version_gap: int = 0
     """The revision of the latest record that follows a gap in its key's versions, or 0 if there is no gap."""
@@ -71,8 +71,9 @@ class KeyspaceTotals:
         return self.live_key_count - self.has_empty_key
 
 
-# There can be millions of user keys, so each key's latest record is packed into one integer: position among the
-# compacted records + 1 (0 if newer than the compaction) | create revision | version | put flag.
+# There can be millions of user keys, so each key's latest record is packed into one integer. From the highest bits to
+# the lowest, the fields are the position, the create revision, the version and a put flag. The position is the record's
+# index in `_kept` plus 1, or 0 if the record is newer than the compact revision.
 _VERSION_SHIFT = 1
 _CREATE_SHIFT = 41
 _POSITION_SHIFT = 105
@@ -85,7 +86,7 @@ _LEFT = 2
 class KeyspaceSurvey:
     """A consistency check of etcd's `key` bucket.
 
-    Feed it every leaf page in order, then read `totals`, `findings`, `kept` and `live_leases`.
+    Feed it every leaf page in order and call `finish`. Then read `totals`, `findings`, `kept` and `live_leases`.
     """
 
     def __init__(self, compact_revision: Revision) -> None:
@@ -263,8 +264,8 @@ class KeyspaceSurvey:
             return
         if before is not None and plausible and self._compact > 1:
             self._note_gap(main, key)
-        # A version gap is acceptable after a compacted record. Elsewhere it means that etcd miscounted, which is
-        # indistinguishable from corruption.
+        # If the key's previous record is at or below the compact revision, compaction may have removed the records in
+        # between. Any other version gap means that etcd miscounted, which is indistinguishable from corruption.
         if before is None or before <= _LIFE_MASK or not plausible:
             self._report(
                 RECORD_INCONSISTENT,
@@ -310,7 +311,8 @@ class KeyspaceSurvey:
 
     @property
     def kept(self) -> bytearray:
-        """One flag per compacted record: 1 if the record is a put and the latest version of its key, otherwise 0.
+        """One flag for each record at or below the compact revision. The flag is 1 if the record is a put and the
+        latest version of its key, and 0 otherwise.
 
         Pass this to `feed_hash` to hash the latest revision. If there are no live keys, the flag is 1 for every record
         that survives compaction, because HashKV then includes all of those records.

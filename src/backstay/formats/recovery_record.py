@@ -13,8 +13,8 @@ from typing import Any
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RecoveryRecord:
-    """A record of one recovery, which restored `keys` keys at `source_revision` and started a new cluster at revision
-    `raised_to`.
+    """A record of one recovery. The recovery restored `keys` keys as of `source_revision` and started a new cluster at
+    revision `raised_to`.
     """
 
     member: str
@@ -23,15 +23,19 @@ class RecoveryRecord:
     raised_to: int
     keys: int = 0
     lineages: Mapping[str, int] = field(default_factory=dict)
-    """The sequence number of the latest backup in each backup lineage that was considered as a recovery source."""
+    """The repository backups that were considered as recovery sources. Maps each lineage (chain of backups) to the
+    sequence number of its latest backup.
+    """
     files: tuple[str, ...] = ()
-    """The digest of each file and directory that was considered as a recovery source."""
+    """The digests of the files and directories that were considered as recovery sources."""
     counted_keys: int | None = None
     """The number of restored keys that count towards `max_key_loss`, or None if an older release wrote the record."""
     continued: tuple[str, ...] = ()
-    """The backups (IDs or file digests) that were compared with the recovery source and whose data it contains."""
+    """The IDs or file digests of the backups whose data is included in the recovery source, as confirmed by a comparison."""
     given_up: tuple[str, ...] = ()
-    """The backups that, according to the recovery plan, contain data that is or may be missing from the recovery source."""
+    """The backups whose data was discarded. The recovery plan reported that the recovery source was missing some of
+    their data, or might be.
+    """
     source_time: str = ""
     """The point in time of the restored data, in ISO 8601. Empty if it is unknown or if no later writes were discarded."""
     lost_seconds: int | None = None

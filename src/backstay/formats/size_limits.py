@@ -22,8 +22,8 @@ def has_too_many_values(json_text: bytes, limit: int) -> bool:
 
 
 class SizeBudget:
-    """A size limit for the data described by `subject`. Each occurrence of a value is charged its text length plus a
-    few bytes of overhead.
+    """A size limit for decoded data, which error messages refer to as `subject`. Each occurrence of a value counts as
+    its text length plus a few bytes of overhead.
     """
 
     def __init__(self, limit_bytes: int, subject: str) -> None:

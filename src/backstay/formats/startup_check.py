@@ -21,7 +21,8 @@ from backstay.formats.wal import Log
 def check_start(
     consistent_index: int, log: Log, whole: Collection[RaftSnapshot], received: Collection[int]
 ) -> Iterator[Finding]:
-    """Yield findings for inconsistencies between the database, WAL and Raft snapshots that prevent etcd from starting.
+    """Yield findings for inconsistencies between the database, WAL and Raft snapshots that prevent etcd from starting
+    correctly.
 
     `consistent_index` is the last entry applied to the database. `whole` contains the readable Raft snapshots, and
     `received` contains the Raft indexes of databases that were received from a leader but are not in use yet.

@@ -15,7 +15,7 @@ from backstay.text.typed_json import from_json, to_json
 
 
 def acceptance_of(cluster: str, kept: KeptBackup) -> Acceptance:
-    """Create the record that an operator accepted the data loss after the backup `kept`."""
+    """Create a record of an operator's acceptance of the data loss that followed the backup `kept`."""
     return Acceptance(
         cluster=cluster,
         since=kept.since.timestamp(),
@@ -42,8 +42,8 @@ def decode_acceptances(lines: Iterable[str], cluster: str) -> set[Acceptance]:
 def is_accepted_elsewhere(kept: KeptBackup, accepted: Iterable[Acceptance], max_key_loss: float) -> bool:
     """Check whether the losses in `accepted` account for the data loss after the backup `kept`.
 
-    A destination that was unavailable may have missed several deletions, so there must be no further drop in the key
-    count before, between or after the accepted deletions.
+    A destination that was unavailable may have missed several deletions. The key count must therefore not have dropped
+    by more than `max_key_loss` before, between or after the accepted deletions.
     """
     since, until = kept.since.timestamp(), kept.until.timestamp()
     alike = sorted((one for one in accepted if one.is_deletion == kept.is_deletion), key=lambda one: one.since)

@@ -72,8 +72,8 @@ class ArchiveComparison:
         }
 
     def _key_contradiction(self, record: StoredRecord) -> str:
-        """Check an archived change that etcd has since compacted against the key's current version, and describe any
-        contradiction.
+        """Compare an archived change with the current version of its key, and return a description of any
+        contradiction. This is used for changes that etcd has since compacted.
         """
         keys = self._state.keys
         if keys is None or (at := self._positions.get(key_hash(record.key))) is None:

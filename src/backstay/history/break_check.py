@@ -43,8 +43,8 @@ _log = logging.getLogger(__name__)
 
 @dataclass
 class BreakCheck:
-    """The data loss check for one new backup. `host` is this host's local record of its backups in the destination that
-    `ledger` represents.
+    """The data loss check for one new backup. `ledger` provides access to the backup destination, and `host` is this
+    host's local record of its backups in that destination.
     """
 
     ledger: Ledger
@@ -53,8 +53,8 @@ class BreakCheck:
     counts_elsewhere: CountsSince = lambda _: ()
     """A callback that returns the key counts of the cluster's backups in other destinations."""
     compare_aside: Callable[[Compared], Break | None] = lambda _: None
-    """A callback that compares the stored backup with fingerprints kept outside `host`, and returns any history break
-    for which it placed a hold.
+    """A callback that compares the stored backup with the fingerprints that are kept outside `host`. If it finds a
+    history break and places a hold, it returns the break.
     """
     lost_changes: Callable[[LastBackup, bool], str] = lambda *_: ""
     """A callback that returns evidence that etcd is missing changes archived after a backup, or an empty string.
@@ -74,8 +74,8 @@ class BreakCheck:
     def begin(self, new: LastBackup, *, seed: str, may_be_ahead: Callable[[LastBackup], bool]) -> Compared:
         """Run the steps of the check that precede storing `new`. Storage errors are propagated.
 
-        `seed` is used to derive the ID of the host's first backup series. `may_be_ahead` returns whether the last
-        backup can be newer than `new` without any data loss, because `new` is stale or because the last backup
+        `seed` is used to derive the ID of the host's first backup series. `may_be_ahead` checks whether the last backup
+        can be newer than `new` without any data loss. That is the case if `new` is stale, or if the last backup
         completed while `new` was being read.
         """
         found, is_ready = self._recall(new)
@@ -91,7 +91,8 @@ class BreakCheck:
         """Complete the check after the backup has been stored as `name`. Return whether the host is ready for its next
         backup.
 
-        Failures are reported as findings instead of being raised, because the backup itself succeeded.
+        A failure to place a hold or to record the backup is reported as a finding instead of being raised, because the
+        backup itself succeeded.
         """
         found = replace(found, new=replace(found.new, id=found.new.id or name, name=name, time=completed))
         if not self.ledger.holds_first and not self._try_to_hold(found):
@@ -106,8 +107,8 @@ class BreakCheck:
     def _recall(self, new: LastBackup) -> tuple[Compared, bool]:
         """Load the host's record of its backups and complete any interrupted check.
 
-        Return the initial comparison for `new`, and whether `new` may be saved as pending. It may not be while an
-        unfinished backup is still pending.
+        Return the initial comparison for `new`, and whether `new` may be saved as pending. If the interrupted check
+        could not be completed, its backup must remain pending, so `new` cannot be saved.
         """
         memory = self.host.recall(self.ledger.own_backups_since)
         found = Compared(new=new, memory=memory, finished=memory.remembered)

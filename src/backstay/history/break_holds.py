@@ -27,8 +27,10 @@ _AFTER_UNHELD_BREAK = (
 
 
 def hold_before_break(ledger: Ledger, found: Compared, max_key_loss: float) -> Break | None:
-    """Put the backups that contain the data from before a history break on hold. Return the break, unless it does not
-    need to be reported.
+    """Place a hold on the backups that contain the data from before a history break.
+
+    Return the break to report. Return None if there is no break, if an operator has already accepted it, or if the
+    check is left to another host.
     """
     # Apply recoveries first, because a hold that is about to be released could hide the new history break.
     apply_recoveries(ledger, found, max_key_loss)
@@ -80,8 +82,10 @@ def unheld_findings(ledger: Ledger, host: LastBackups, place: str) -> list[Findi
 
 
 def _unreported(ledger: Ledger, found: Compared, broken: Break, known: KnownBreaks) -> list[str]:
-    """Return the last backups that contain the lost data, unless another host or an interrupted run has already
-    reported the loss.
+    """Return the last backups that contain the lost data.
+
+    If another host or an interrupted run has already reported the loss, return only the later backups whose loss that
+    report does not cover.
     """
     copies = ledger.last_copies(found)
     reported = _reported(known, is_reverted=broken.kind is BreakKind.REVERTED)
@@ -102,9 +106,7 @@ def _reported(known: KnownBreaks, *, is_reverted: bool) -> set[str]:
 
 
 def _rolled_back(ledger: Ledger, found: Compared, known: KnownBreaks) -> list[str]:
-    """Return the backups whose holds were released by a recovery that has since been rolled back, so that they can be
-    held again.
-    """
+    """Return the backups that must be held again because the recovery that released their holds has been rolled back."""
     if found.last is None or not (undone := found.last.state.recoveries_since(found.new.state)):
         return []
     return [name for name in ledger.released_by(undone, found) if name not in known.still_held]
@@ -144,7 +146,7 @@ def _break_by_measures(ledger: Ledger, found: Compared, last: StoredBackup, max_
         return None
     if not found.previous and measures.revision is not None and state.revision < measures.revision:
         return find_break(state, Fingerprint(revision=measures.revision), "", max_key_loss)
-    # A hold is needed only if the backup was taken without a baseline to compare against, because only then can it
-    # expire without being compared.
+    # A hold is needed only if `last` was taken without a baseline to compare against. Any other backup is retained
+    # anyway until it has been compared.
     needs_hold = last.comparison is not None and last.comparison.outcome is ComparisonResult.NOT_COMPARED
     return find_fall(state, measures.keys, max_key_loss) if needs_hold else None

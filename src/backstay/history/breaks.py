@@ -70,7 +70,9 @@ def find_fall(state: Fingerprint, keys: int | None, max_key_loss: float) -> Brea
 
 
 def continues_whole(state: Fingerprint, older: Fingerprint, max_key_loss: float) -> bool:
-    """Check whether etcd went from `older` to `state` through normal writes alone, without losing many keys."""
+    """Check whether etcd went from `older` to `state` through normal writes alone, without losing many keys. Return
+    False if `older` is empty.
+    """
     if older.is_empty or state.recoveries_since(older):
         return False
     return compare(state, older).contains and not has_lost_keys(state, older, max_key_loss)
@@ -80,9 +82,11 @@ def has_returned_to(state: Fingerprint, held: Fingerprint, since: Iterable[Finge
     """Check whether etcd again contains the data of `held`, a backup on hold for a history break. `since` lists the
     backups in between.
 
-    A member restored from an old disk can also appear to continue the backup once it has passed and compacted the lost
-    revisions. After a compaction, `state` must therefore contain the backup's last user write. Alternatively, it must
-    have regained a lost write after which no user key was created.
+    A member that was restored from an old disk can also appear to continue the backup, once it has passed the lost
+    revisions and compacted them. After a compaction, one of the following must therefore be true:
+
+    * `state` contains the backup's last write to a user key.
+    * `state` has regained a lost write, and the backup has no user key that was created after that write.
     """
     if held.keys is None or not continues_whole(state, held, max_key_loss):
         return False
@@ -110,8 +114,8 @@ def with_evidence(open_breaks: Sequence[Finding], new: Break | None) -> tuple[Fi
 
 
 def revert_break(state: Fingerprint, forgotten_id: str, name: str, max_key_loss: float) -> Break | None:
-    """Return the history break for a rolled-back host that has no record of its own backup `name`, or None if a
-    recovery accounts for that backup.
+    """Return the history break for a host that was rolled back and therefore has no record of its own backup `name`.
+    Return None if a recovery accounts for that backup.
     """
     if is_accepted(state, forgotten_id, max_key_loss):
         return None
@@ -132,18 +136,19 @@ def is_accepted(state: Fingerprint, backup_id: str, max_key_loss: float, since: 
 def deciding_recovery(state: Fingerprint, backup_id: str) -> RecoveryRecord:
     """Return the first recovery in `state` that considered the given backup, or the last recovery if none did.
 
-    Only a host that backed up the cluster before that recovery may act on it. This excludes a spare machine that has
-    been recovered twice: it has backups from before its second recovery, but is not the production cluster.
+    A host may act on that recovery only if it backed up the cluster before the recovery. Using the first recovery
+    excludes a spare machine that has been recovered twice. Such a machine has backups from before its second recovery,
+    but is not the production cluster.
     """
     return next((recovery for recovery in state.recoveries if recovery.covers(backup_id)), state.recoveries[-1])
 
 
 def is_released_by_recovery(state: Fingerprint, backup_id: str, max_key_loss: float, *, is_new_host: bool) -> bool:
-    """Check whether a backup that was never compared may expire because a recovery preserved or explicitly discarded
-    its data.
+    """Check whether a recovery allows an uncompared backup to expire. The recovery must have preserved or explicitly
+    discarded the backup's data, and etcd must still contain the recovered data.
 
-    Discarded data is ignored on a host that took no backups before the recovery, because the host may be a spare
-    machine and production may still have that data.
+    If `is_new_host` is set, this host took no backups before the recovery, and a decision to discard the data does not
+    count. The host may be a spare machine, and production may still have that data.
     """
     is_decided = any(
         backup_id in recovery.continued or (not is_new_host and backup_id in recovery.given_up)

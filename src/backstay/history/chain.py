@@ -108,8 +108,8 @@ def has_witness(
     members: Sequence[Member],
     is_ahead: Callable[[StoredBackup], bool] = lambda _: False,
 ) -> bool:
-    """Check whether another host (a witness) has a later backup of the same history as the one that a rolled-back host
-    has no record of.
+    """Check whether there is a witness for `forgotten_id`, a backup that a rolled-back host no longer has a record of.
+    A witness is another host that has taken a later backup of the same history.
 
     The witness will compare etcd with its own backup, so rolling back one host does not raise an alert while a majority
     is healthy. However, a witness can be any machine and may never return. Witnesses are therefore ignored if `members`

@@ -33,9 +33,11 @@ class FollowedDeletion(NamedTuple):
 
 
 def find_deletion(backup: str, before: KeyTable, after: KeyTable, *, is_reported: bool) -> FollowedDeletion:
-    """Find the keys of `backup` that are missing from the later key table `after`.
+    """Find the tracked keys of `backup` that are missing from the later key table `after`. Pods and Jobs are included
+    only if their namespace has also lost other objects.
 
-    The deletion may still be in progress, so the remaining keys in the affected namespaces are recorded as well.
+    The deletion may still be in progress, so the remaining keys are also recorded for each namespace that accounts for
+    more than 10% of it.
     """
     present = set(after.hashes)
     names = {folder.namespace for folder in before.folders}

@@ -43,8 +43,10 @@ class Event:
 
     @property
     def finding(self) -> Finding:
-        """The finding for the recommended backup. Repositories are preferred over plain files, and then the first
-        destination of the latest backup run.
+        """The finding for the backup that the operator should use.
+
+        Repositories are preferred over plain files, and newer backups over older ones. If the latest backup run wrote
+        to several destinations, the first destination is used.
         """
         oldest = max(kept.since for kept in self.kept.values()) - _SAME_RUN
         return min(self.kept, key=lambda one: (self.kept[one].is_plain, -min(self.kept[one].since, oldest).timestamp()))
@@ -273,9 +275,10 @@ def _describe_rest(deletion: MassDeletion, *, with_names: bool) -> str:
 
 
 def _main_namespaces(deletion: MassDeletion) -> Counter[str]:
-    """Return the deleted key counts of the deleted namespaces or, failing that, of the most affected namespace.
+    """Return the number of deleted keys in each of the namespaces that account for most of the deletion.
 
-    The result is empty unless those namespaces account for more than half of the deleted keys.
+    These are the deleted namespaces if they contained more than half of the deleted keys. Otherwise, the result is the
+    single namespace that contained more than half, or is empty if there is none.
     """
     counts: Counter[str] = Counter()
     for group in (group for group in deletion.groups if group.namespace and deletion.has_objects):

@@ -154,9 +154,11 @@ class KeyTable:
     None if an older release wrote the table.
     """
     folders: tuple[Folder, ...] = ()
-    """The keys grouped by resource and namespace. Empty if an older release wrote the table."""
+    """The keys grouped by resource and namespace. Empty if an older release wrote the table, or if there are more than
+    `_MOST_FOLDERS` groups.
+    """
     unmanaged: list[int] = field(default_factory=list)
-    """The indexes of user workloads that have no known controller to re-create them, such as a bare pod or Job."""
+    """The indexes of user workloads, such as a bare pod or Job, that no known controller would re-create."""
     of_pods: dict[str, list[int]] | None = None
     """The indexes of the objects owned by pods, per resource. None if the values were not read.
 
@@ -327,8 +329,8 @@ def keys_of_pods(source: Source, revision: Revision = NEWEST) -> set[bytes]:
 
 
 def before_unused_bump(state: Fingerprint, store: OpenedStore) -> Fingerprint:
-    """Return the fingerprint from before a revision bump, if another tool made the bump and nothing has been written
-    since. Otherwise return `state`.
+    """Return the fingerprint as it was before another tool bumped the revision, provided that nothing has been written
+    since the bump. In all other cases, return `state` unchanged.
     """
     if state.raised_to != state.revision or any(own.raised_to == state.revision for own in state.recoveries):
         return state

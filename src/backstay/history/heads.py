@@ -28,7 +28,9 @@ class KnownState:
     retention hold.
     """
     compared_since: int | None = None
-    """For a backup taken by this host, the revision since which the host has compared each backup with the next."""
+    """The revision from which this host has compared each of its backups with the next. Set only for a backup taken by
+    this host.
+    """
     is_before_loss: bool = False
     """Whether this data precedes a history break or mass deletion that has not been resolved."""
     is_partial: bool = False
@@ -64,8 +66,11 @@ class KnownState:
 
 
 def find_heads(states: Sequence[KnownState], max_key_loss: float) -> list[KnownState]:
-    """Return the recovery candidates that no other candidate supersedes, highest revision first. Among equal
-    candidates, the first in `states` is kept.
+    """Return the recovery candidates that no other candidate supersedes, highest revision first. If candidates are
+    equal, the first one in `states` is kept.
+
+    A candidate that precedes an unresolved loss must be superseded directly by a head. Otherwise, its successor is also
+    returned, and so is the candidate itself if the successor is missing any of its keys.
     """
     ordered = sorted(states, key=lambda state: (-state.fingerprint.revision, state.is_doubtful, state.is_partial))
     heads: list[KnownState] = []
@@ -83,7 +88,8 @@ def find_heads(states: Sequence[KnownState], max_key_loss: float) -> list[KnownS
 
 
 def without_suspicions(heads: Sequence[KnownState]) -> list[KnownState]:
-    """Return only the first head if it descends from all the others. Otherwise return all `heads`.
+    """Return only the first head if it descends from all the others and is not partial, empty or possibly from a clone.
+    Otherwise, return all `heads`.
 
     In the first case, the others are heads only because many keys were deleted after them. That is only a suspected
     loss, and must not block a recovery that discards no writes.

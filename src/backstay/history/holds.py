@@ -53,8 +53,8 @@ class KeptBackup:
     last_state: LastState | None = None
     """A restore point that is newer than this backup, if this host knows of one."""
     saved_until: datetime | None = None
-    """If etcd has diverged from this history, the time of the latest data saved in this destination, in either a later
-    backup or the change archive.
+    """The time of the latest data that this destination saved before etcd diverged, in either a later backup or the
+    change archive. Set only if etcd has diverged from this backup's history.
     """
 
     @property
@@ -142,7 +142,9 @@ def warnings_among(findings: Iterable[Finding]) -> list[Finding]:
 
 
 class KeysBack(NamedTuple):
-    """The backups on hold for one deletion whose keys have been restored, as defined in the `deletions` module."""
+    """The held backups whose deleted keys have been restored, for one mass deletion. The `deletions` module defines
+    when keys count as restored.
+    """
 
     mostly: Sequence[str]
     """The backups with most of their deleted keys restored. Any one of them clears the warning."""

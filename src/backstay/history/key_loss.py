@@ -75,7 +75,9 @@ def describe_fall(state: Fingerprint, earlier: Fingerprint) -> str:
 
 
 def with_count(counts: Sequence[KeyCount], time: datetime, state: Fingerprint) -> tuple[KeyCount, ...]:
-    """Return `counts` with the key count of the new backup `state` appended, unless the count has barely changed."""
+    """Return `counts` with the key count of the new backup `state` appended, unless that count is unknown or has barely
+    changed. Only the latest `_MOST_COUNTS` counts are kept.
+    """
     keys = state.counted_keys
     if keys is None or (counts and abs(keys - counts[-1].keys) <= _SMALL_CHANGE * counts[-1].keys):
         return tuple(counts)

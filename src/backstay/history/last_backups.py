@@ -77,8 +77,8 @@ class LastBackup:
     otherwise identical.
     """
     key_counts: tuple[KeyCount, ...] = ()
-    """The key counts of this backup and earlier ones in the same destination. They fill in the gap for another
-    destination that was unavailable.
+    """The key counts of this backup and earlier backups in the same destination. If another destination was unavailable
+    for a while, its data loss check uses these counts for the period that it missed.
     """
     is_extra: bool = False
     """Whether this is an extra (unscheduled) backup that found no history break. If so, the host also keeps its record
@@ -277,8 +277,8 @@ class LastBackups:
                 yield from (count for count in last.key_counts if count.time > since)
 
     def under_former_names(self, configured: Collection[str]) -> list[LastBackup]:
-        """Return this destination's last backup of the same etcd under each former cluster name, meaning one that is
-        not in `configured`.
+        """Return the last backup of this etcd in this destination under each of the cluster's former names. A former
+        name is one that is no longer in `configured`.
         """
         own, cluster = self.read()[-1:], self._directory.parent
         with contextlib.suppress(OSError):
@@ -290,8 +290,8 @@ class LastBackups:
         return []
 
     def follow_deletions(self, held: Sequence[str], new: LastBackup, max_key_loss: float) -> list[MassDeletion]:
-        """Update how many deleted keys have been restored in `new`, for the backups that are `held` for one history
-        break. Write errors are propagated.
+        """Count how many deleted keys have been restored in `new`, and return the updated deletion records. `held`
+        lists the backups on hold for one history break. Write errors are propagated.
 
         A host evaluates only the backups that it has a record of, because other hosts' backups may contain keys that it
         has never seen.
@@ -333,7 +333,9 @@ class LastBackups:
                     file.write([piece])
 
     def add(self, backup: LastBackup, continued: LastBackup | None) -> None:
-        """Record `backup` and drop the record of `continued`, the backup that it supersedes. Write errors are propagated."""
+        """Record `backup` and drop the record of `continued`, the backup that it supersedes. The record of the last
+        regular backup is kept if `backup` is an extra backup. Write errors are propagated.
+        """
         counts: Sequence[KeyCount] = ()
         remembered = self.read()
         replaced = [] if continued is None else [continued]

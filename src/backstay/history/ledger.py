@@ -33,11 +33,13 @@ class Compared:
     finished: Sequence[LastBackup] = ()
     """The host's recorded backups, excluding the interrupted backup."""
     last: LastBackup | None = None
-    """The backup whose fingerprint was used as the baseline, or None if the host has no recorded backup."""
+    """The backup whose fingerprint was used as the baseline, or None if there was no baseline."""
     after_last: Break | None = None
     """The history break found by comparing with `last`, if any."""
     previous: str = ""
-    """The name of the preceding backup. This is `last`, unless the host was rolled back and has no record of a later backup."""
+    """The name of the preceding backup. This is normally `last`. If the host was rolled back, it is the later backup
+    that is missing from the host's record.
+    """
     broken: Break | None = None
     """The history break after the `previous` backup, if any."""
     was_empty: bool = False
@@ -73,8 +75,8 @@ class KnownBreaks(NamedTuple):
 
 
 class LastCopy(NamedTuple):
-    """A backup that may contain the last data before a history break. `is_later` is true if it is a later backup of the
-    history that etcd has diverged from.
+    """A backup that may contain the last data before a history break. `is_later` is true if it was taken after the
+    baseline backup but before etcd diverged from that history.
     """
 
     name: str
@@ -93,8 +95,8 @@ class Ledger(Protocol):
     """The backups, retention holds and releases of one cluster in one destination. All methods propagate storage errors."""
 
     holds_first: bool
-    """Whether holds are stored before the new backup. A plain-file backup's record refers to its holds, whereas a
-    repository's hold may refer to the new backup.
+    """Whether holds are stored before the new backup. A plain-file backup's metadata refers to its holds, so they must
+    be stored first. In a repository, a hold may refer to the new backup instead.
     """
 
     # --- backups ---
@@ -126,8 +128,8 @@ class Ledger(Protocol):
         """Return a backup's ID in the format that `RecoveryRecord.covers` expects, or an empty string if it is unknown."""
 
     def is_new_host(self, found: Compared, name: str) -> bool:
-        """Check whether this host took no backups of the cluster of backup `name` before the recovery, which means that
-        it may be a spare machine.
+        """Check whether this host only started backing up the cluster after the recovery, in which case it may be a
+        spare machine. `name` is an earlier backup of that cluster.
         """
 
     def has_revoked_host(self, recovery: RecoveryRecord) -> bool:

@@ -95,7 +95,8 @@ def unique_keys(state: Fingerprint, others: Iterable[Fingerprint]) -> int | None
 
 def differing_values(state: Fingerprint, other: Fingerprint) -> int:
     """Count the writes that have the same key and revision in both fingerprints but different content. Within a single
-    history, this indicates corruption.
+    history, this indicates corruption. Return 0 if the encryption metadata differs, because re-encryption changes the
+    content.
     """
     return _overlap(state, other).rewritten
 
@@ -109,7 +110,9 @@ class _Overlap:
     has_witness: bool = False
     """Whether both fingerprints contain the same user write, which confirms a common history."""
     rewritten: int = 0
-    """The number of records that have the same revision and key in both fingerprints, but different values."""
+    """The number of records that have the same revision and key in both fingerprints, but different values. Always 0 if
+    the encryption metadata differs.
+    """
     has_other_keys: bool = False
     """Whether the two fingerprints have different keys at the same revision."""
     only_earlier: array[int] = field(default_factory=lambda: array("Q"))

@@ -57,7 +57,9 @@ def release_if_continued(
     max_key_loss: float,
     reason: ReleaseReason = ReleaseReason.CONTINUED,
 ) -> None:
-    """Allow `older` to expire if there is no history break between it and `newer`. Storage errors are propagated."""
+    """Allow `older` to expire if its keys are known and there is no history break between it and `newer`. Storage
+    errors are propagated.
+    """
     earlier = older.fingerprint()
     if earlier.keys is not None and find_break(newer.fingerprint(), earlier, "", max_key_loss) is None:
         ledger.release([older.name], reason, newer)
@@ -95,9 +97,10 @@ def _is_decided(ledger: Ledger, hold: BreakHold, found: Compared, max_key_loss: 
 
 
 def _release_recovered(ledger: Ledger, found: Compared, max_key_loss: float) -> None:
-    """Release the uncompared backups that a recovery compared or explicitly discarded.
+    """Release the uncompared backups whose data a recovery preserved or explicitly discarded.
 
-    This is expensive, so it runs only for the first backup after a recovery or after a host has been revoked.
+    This is expensive, so it normally runs only for the first backup after a recovery. It also runs for later backups if
+    the recovery discarded data and one of the earlier hosts has been revoked.
     """
     state = found.new.state
     recovery = state.recoveries[-1]

@@ -34,7 +34,9 @@ def hold_findings(
     repository: Repository, name: str, cluster: str = "", find_deletion: FindDeletion = lambda *_: None
 ) -> list[Finding]:
     """Return a finding for each unresolved history break in a repository. `name` is the repository as the user would
-    specify it. Storage errors are propagated.
+    specify it.
+
+    A corrupt hold is also reported as a finding. Other storage errors are propagated.
     """
     damage: list[errors.BackstayError] = []
     try:
@@ -107,7 +109,8 @@ def _end_of_history(repository: Repository, hold: Hold, held: Manifest) -> datet
         if point.lineage != held.lineage or point.time > hold.time:
             continue
         continues = point.comparison is not None and point.comparison.outcome is ComparisonResult.CONTINUES
-        # A host without the change archive reports that etcd continues its own backup, even if later changes were lost.
+        # A host that does not have the change archive finds no history break after its own backup, even if later
+        # changes were lost.
         is_before_loss = continues and hold.break_kind is not BreakKind.CHANGES_LOST
         if point.sequence > held.sequence and not is_before_loss:
             break
@@ -117,8 +120,8 @@ def _end_of_history(repository: Repository, hold: Hold, held: Manifest) -> datet
         return abandoned  # An older release continued the change archive with the new history.
     archived = timeline.archive_end().time if points else None
     times = [held.time, *(point.time for point in points)]
-    # The clock of a rolled-back host may be behind. If changes were lost, the archive end is reliable anyway, because
-    # no later batch is added to these backups.
+    # The clock of a rolled-back host may be behind, so ignore an archive end that is later than the hold. If changes
+    # were lost, the archive end is reliable anyway, because no later batch is added to these backups.
     if archived is not None and (archived <= hold.time or hold.break_kind is BreakKind.CHANGES_LOST):
         times.append(archived)
     return max(times)

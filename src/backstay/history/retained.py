@@ -83,8 +83,8 @@ def _has_archive_of_break(name: str, catalogue: Catalogue) -> bool:
 
 
 def left_behind(repository: Repository, catalogue: Catalogue) -> dict[str, str]:
-    """Return an explanation, keyed by backup ID, for each backup that cannot expire because its host never compared it
-    with a later one.
+    """Return an explanation, keyed by backup ID, for each backup that cannot expire because it was never compared with
+    a later one.
 
     This excludes the last backup of a host that is only waiting for its turn, and backups on hold for a history break.
     """
@@ -113,8 +113,8 @@ def left_behind(repository: Repository, catalogue: Catalogue) -> dict[str, str]:
 
 
 def _takes_over(repository: Repository, first: Manifest, older: Manifest) -> bool:
-    """Check whether the host that took `first`, its first backup, replaces the host that took `older`, as opposed to
-    joining the rotation.
+    """Check whether a new host replaces the host that took `older`, as opposed to joining the rotation. `first` is the
+    new host's first backup.
     """
     if first.cluster != older.cluster:
         return False
@@ -145,8 +145,8 @@ def points_before_gaps(
         return is_newer_host and later.lineage != last.lineage and not is_explained(last)
 
     def is_explained(last: StoredBackup) -> bool:
-        """Check whether this host was set up by a recovery that considered `last`. If so, the host that took `last` may
-        still be running until it is revoked.
+        """Check whether this host was set up by a recovery that considered `last`. If so, it is unknown whether the
+        host that took `last` is still running, until an operator revokes that host.
         """
         return any(recovery.covers(last.id) for own in remembered[-1:] for recovery in own.state.recoveries)
 

@@ -17,14 +17,15 @@ from backstay.repository.repository import Repository
 
 
 def lineages_of_spares(repository: Repository, points: Sequence[Manifest], remembered: Collection[str]) -> set[str]:
-    """Return the lineages in `points` that were written by spare machines rather than by the installation that took
-    this host's `remembered` backups.
+    """Return the lineages (chains of backups) in `points` that were written by spare machines. This host's `remembered`
+    backups identify the production installation.
     """
     return _of_newer_hosts(repository, ((point.lineage, point.writer) for point in points), remembered)
 
 
 def without_spares(repository: Repository, record: Record, remembered: Collection[str] = ()) -> Record:
-    """Return `record` without the entries from spare machines, except for deletions, which affect all hosts.
+    """Return the activity `record` without the entries from spare machines. Their deletion entries are kept, because
+    deletions affect all hosts.
 
     New hosts may also be replacements for lost ones, so they count as spares only if an earlier lineage continued after
     theirs started. That is the case if the earlier lineage has a later backup, or if `remembered` shows that it is this
@@ -53,8 +54,10 @@ def without_spares(repository: Repository, record: Record, remembered: Collectio
 def _of_newer_hosts(
     repository: Repository, signed: Iterable[tuple[str, str]], own_backups: Collection[str]
 ) -> set[str]:
-    """Return the lineages whose hosts were all admitted after the hosts in the lineages of `own_backups`. `signed`
-    contains (lineage, signing key) pairs.
+    """Return the lineages that were written only by newer hosts. A host is newer if it was admitted after all hosts
+    that wrote the lineages of `own_backups`. The result is empty if those earlier hosts have all been revoked.
+
+    `signed` contains (lineage, signing key) pairs.
     """
     signers: dict[str, set[str]] = {}
     for lineage, key in signed:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 def ids_of(root: Path, user: str, group: str = "") -> tuple[int, int] | None:
     """Return the UID of `user` and the GID of `group`, which defaults to the user's primary group. Return None if
-    either does not exist.
+    either name is unknown. Numeric IDs are accepted even if they have no account entry.
     """
     found = _user(root, user)
     if found is None:

@@ -7,8 +7,8 @@ from backstay.host.interface import Host
 
 
 def absent_disk(host: Host, directory: Path) -> Path | None:
-    """Return a mount point at or above `directory` that is configured in `/etc/fstab` or a systemd unit but is not
-    mounted, if any.
+    """Return a mount point at or above `directory` that should be mounted but is not, or None if there is none. The
+    expected mounts are read from systemd units and `/etc/fstab`, ignoring `noauto` entries.
     """
     in_table = (entry.point for entry in read_mount_table(host.path(str(FSTAB))) if "noauto" not in entry.options)
     points = map(host.path, (*in_table, *points_of_units(host.path(str(UNITS)))))

@@ -11,14 +11,14 @@ from backstay.host.interface import Container
 
 COMMAND_SECONDS = 30.0
 _POD_UID = "io.kubernetes.pod.uid"
-"""The label that holds a pod's UID. Static pods are identified by a UID without dashes, because container names are not
-reliable for this.
+"""The label that holds a pod's UID. The UID of a static pod has no dashes, which identifies static pods more reliably
+than container names do.
 """
 _SETTINGS = ("CONTAINER_RUNTIME_ENDPOINT", "IMAGE_SERVICE_ENDPOINT", "CRI_CONFIG_FILE")
 
 
 class Crictl:
-    """A `crictl` wrapper that looks up containers by their Kubernetes name."""
+    """A `crictl` wrapper that looks up the containers of static pods by their Kubernetes container name."""
 
     def __init__(self, crictl: Path) -> None:
         self._crictl = str(crictl)

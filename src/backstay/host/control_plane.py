@@ -65,7 +65,9 @@ class Component:
 
 
 def is_locked(database: Path) -> bool:
-    """Check whether any process holds the file lock on etcd's database."""
+    """Check whether any process holds the file lock on etcd's database. Return False if the file cannot be opened or
+    the file system does not support locks.
+    """
     try:
         descriptor = os.open(database, os.O_RDONLY | os.O_CLOEXEC)
     except OSError:

@@ -33,7 +33,9 @@ class RuntimeDown(Exception):
 
 
 class NoAnswer(Exception):
-    """Raised if the container runtime may be working but the current user did not receive a usable response in time."""
+    """Raised if the container runtime does not return a usable response in time, or the current user cannot connect to
+    it. The runtime itself may still be working.
+    """
 
 
 class Exit(NamedTuple):

@@ -31,7 +31,9 @@ def run_compose(host: Host, *words: str) -> None:
 
 
 def is_container_running(host: Host, name: str) -> Maybe[bool]:
-    """Check whether a Docker container is running. A paused or restarting container counts as running."""
+    """Check whether a Docker container is running. A paused or restarting container counts as running. Return `Unknown`
+    if `docker inspect` fails.
+    """
     try:
         words = ("inspect", "--type", "container", "--format", "{{.State.Running}}", name)
         return run_docker(host, *words, timeout=ANSWER_SECONDS).strip() != "false"

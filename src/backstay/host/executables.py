@@ -1,8 +1,8 @@
-"""Decides which binaries backstay may run without the user specifying them, and keeps binaries that have no path
-available for execution.
+"""Decides which binaries backstay may run without the user specifying them. It also keeps a binary open if it has no
+usable path, so that it can still be executed.
 
-backstay usually runs as root, and any user or pod can name a binary `etcd`. A binary is therefore trusted only if its
-content can have been chosen only by root or the current user.
+backstay usually runs as root, and any user or pod can name a binary `etcd`. A binary is therefore trusted only if
+nobody except root or the current user could have chosen its content.
 """
 
 import os
@@ -32,8 +32,8 @@ def trusted_file(path: Path) -> Path | None:
 
 
 def program_of(process: Process, proc: Path = _PROC) -> Path | None:
-    """Return a path to the executable of `process` that stays valid after the process exits, or None if the executable
-    is not trusted.
+    """Return a path to the executable of `process`, or None if the executable is not trusted. The path stays valid
+    after that process exits.
 
     The process must belong to root or the current user, and must run on the host, in a static pod or in backstay's own
     pod. Root in any other container is not trusted.

@@ -45,7 +45,7 @@ class NewConnection:
 
 def read_dropping_rule(port: int, source: str) -> str:
     """Return the firewall rule that drops connections to `port` from IP address `source`. The result is empty if there
-    is none, or if `nft` is missing or times out.
+    is none, or if `nft` or `ip` is missing or times out.
     """
     nft = shutil.which("nft")
     ip = shutil.which("ip")

@@ -189,8 +189,8 @@ def _needed(manifests: Iterable[Path]) -> tuple[NeededImage, ...]:
 
 
 def _containers(manifests: Iterable[Path]) -> Iterator[tuple[str, Mapping[str, object]]]:
-    """Yield (pod name, container) for each container and init container. As in the kubelet, files that are not pod
-    manifests are skipped.
+    """Yield (pod name, container) for each container and init container in `manifests`. As in the kubelet, files that
+    cannot be read or parsed are skipped.
     """
     for path in manifests:
         try:

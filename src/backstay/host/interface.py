@@ -54,7 +54,9 @@ class Process:
     """Whether the process is known to be in a different network namespace from backstay."""
 
     def runs(self, *programs: str) -> bool:
-        """Check whether the process runs one of `programs`, excluding processes in user pods or labs, and etcd proxies."""
+        """Check whether the process runs one of `programs`. Return False for an etcd proxy, and for a process in a
+        user's pod or in a `backstay lab` practice cluster.
+        """
         has_name = self.name in programs or PurePath(self.arguments[0]).name in programs
         return has_name and not self.is_workload and not is_proxy(self.arguments)
 
@@ -212,7 +214,9 @@ class Host(Protocol):
 
     @property
     def containers(self) -> ContainerControl | None:
-        """The host's container runtime, or None if it has none."""
+        """The interface to the host's container runtime, or None if it is unavailable, for example because `crictl` is
+        not installed.
+        """
         ...
 
     def path(self, absolute: str | PurePath) -> Path:

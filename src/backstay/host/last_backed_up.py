@@ -1,8 +1,8 @@
-"""Records which data directory was last backed up at each address, for an etcd that has no systemd unit, manifest or
-container on this host.
+"""Records which data directory was last backed up at each address. This is needed for an etcd that has no systemd unit,
+manifest or container on this host.
 
-The saved command lines are not sufficient, because the timer's service is not allowed to read the settings of a process
-that has more capabilities.
+The saved command lines are not sufficient, because the backup service may not have permission to read the settings of a
+process that has more Linux capabilities.
 """
 
 import hashlib
@@ -27,7 +27,7 @@ _SUFFIX = ".last"
 
 class LastBackedUp(NamedTuple):
     """A record of the etcd that is being backed up at `endpoints`. `directory` is its data directory, or None if
-    unknown. `since` is the Unix time from which it has been backed up.
+    unknown. `since` is the Unix time at which backups of this etcd began.
     """
 
     file: Path
@@ -37,8 +37,8 @@ class LastBackedUp(NamedTuple):
 
 
 def last_backed_up(state: Path, configuration: str, endpoints: Sequence[str]) -> LastBackedUp | None:
-    """Return the record of the etcd last backed up at one of `endpoints`. `configuration` identifies the backstay.toml,
-    and is empty if none was used.
+    """Return the record of the etcd that was last backed up at one of `endpoints`, or None if there is none.
+    `configuration` identifies the backstay.toml, and is empty if the backup did not use one.
     """
     found = (last for last in _records(state, configuration) if share_an_endpoint(last.endpoints, endpoints))
     return max(found, key=lambda last: last.since, default=None)

@@ -244,7 +244,7 @@ def fatal_text(line: str) -> str:
 
 
 def is_error(line: str) -> bool:
-    """Check whether a log line has level error or higher, or is a Go panic."""
+    """Check whether a log line has level error or higher, or is a Go panic. Errors that are known to be harmless are ignored."""
     return _ERROR.search(line) is not None and _NO_ERROR.search(line) is None
 
 

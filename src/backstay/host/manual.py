@@ -58,8 +58,9 @@ class ManualHost(LocalHost):
     """The host of a manually started etcd. Its journals are stored in the user's `state` directory, so root is not
     required.
 
-    `neighbours` are the data directories of the other known etcd instances. `former` are the directories that this etcd
-    used previously, which matter because a server started from a different working directory appears to be empty.
+    `neighbours` are the data directories of the other known etcd instances. `former` are the data directories that this
+    etcd used previously. They matter because a server that is started from a different working directory appears to
+    have lost its data.
     """
 
     def __init__(
@@ -145,7 +146,7 @@ def save_start(found: ManualEtcd, state: Path) -> None:
 
 
 def is_printable_setting(name: str, value: str) -> bool:
-    """Check whether an environment variable is safe to save and print.
+    """Check whether an environment variable is an `ETCD_` setting that is safe to save and print.
 
     etcd itself does not read secrets from its environment, but wrapper scripts and clients do.
     """
@@ -191,7 +192,9 @@ def _start_of(process: Process, host: Host) -> ManualStart:
 
 
 def _as_typed(arguments: Sequence[str], search_path: str) -> tuple[str, ...]:
-    """The command line without the interpreter, which the kernel puts before the script `backstay`."""
+    """Return the command line as the user typed it. If it runs the `backstay` script, remove the interpreter that the
+    kernel inserted before the script name.
+    """
     script = shutil.which("backstay", path=search_path)
     if script is not None and script in arguments[1:2]:
         return ("backstay", *arguments[2:])

@@ -48,8 +48,8 @@ def owner_of_restored(directory: Path) -> tuple[int, int] | None:
 
 
 def give_restored(directory: Path, *paths: Path | None) -> None:
-    """Change the owner of the restored `paths` to the user who should own the data directory `directory`. Raises
-    `TargetUnwritable`.
+    """Change the owner of the restored `paths` to the user who should own the data directory. Raises `TargetUnwritable`
+    on failure.
     """
     owner = owner_of_restored(directory)
     for path in paths:
@@ -59,9 +59,9 @@ def give_restored(directory: Path, *paths: Path | None) -> None:
 
 
 def give_tree(root: Path, user: int, group: int, *, mode: int | None = None, label: str = "") -> None:
-    """Recursively set the owner, group and SELinux label of a directory tree, if this process is running as root.
+    """If this process is running as root, recursively set the owner, group and SELinux label of a directory tree.
 
-    Also apply `mode` to the top directory. Raises `OSError`.
+    Then apply `mode` to the top directory, even when not running as root. Raises `OSError` on failure.
     """
     held = os.open(root, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC)
     try:

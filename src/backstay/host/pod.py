@@ -14,8 +14,8 @@ _ON_VOLUME = (PurePosixPath(RECOVERY_JOURNALS), PurePosixPath(CLUSTER_JOURNALS))
 
 
 class PodRequest(StrEnum):
-    """An operation on the etcd pod that the administrator's machine must perform, because backstay's pod cannot access
-    the API server.
+    """An operation on the etcd pod. It is performed from the administrator's machine, because backstay's pod cannot
+    access the API server.
     """
 
     STOP = "stop"

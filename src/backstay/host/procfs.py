@@ -196,7 +196,9 @@ def lock_holder(proc: Path, file: os.stat_result) -> LockHolder | None:
 
 
 def _has_locked(proc: Path, holder: int, mark: str, file: os.stat_result) -> bool:
-    """Check whether the lock holder has a descriptor for `file` with the lock `mark`. If `holder` is -1, search all processes."""
+    """Check whether the lock holder has `file` open and locked. `mark` is the lock's device and inode as shown in
+    `/proc/locks`. If `holder` is -1, all processes are searched.
+    """
     for pid in [holder] if holder > 0 else _pids(proc):
         for link, _ in descriptors(proc, pid):
             with contextlib.suppress(OSError):

@@ -26,8 +26,8 @@ _DIRECTORIES = ("sbin", "usr/sbin", "bin", "usr/bin")
 
 
 def manager_of(root: Path) -> ServiceManager:
-    """Detect the service manager of the host whose file system is at `root`. A host may have `systemctl` installed
-    without running systemd.
+    """Detect the service manager of the host whose file system is at `root`, defaulting to systemd. The presence of
+    `systemctl` is ignored, because a host may have it installed without running systemd.
     """
     if file_status.is_dir(root / "run/systemd/system"):
         return ServiceManager.SYSTEMD

@@ -1,7 +1,7 @@
 """Direct, single-use `http.client` connections for health checks and metrics.
 
-`doctor` probes and idle scheduled runs use these connections, because importing urllib3 would add 40 ms of CPU time to
-each run. Requests that may need a proxy use `request.py` or `pools.py`.
+They are used by the probes in `doctor` and by scheduled runs that have nothing to do, because importing urllib3 would
+add 40 ms of CPU time to each run. Requests that may need a proxy use `request.py` or `pools.py`.
 """
 
 import contextlib

@@ -1,4 +1,4 @@
-"""Detects loopback addresses, the only addresses to which backups, keys and tokens may be sent over plain HTTP."""
+"""Detects loopback addresses. By default, backups, keys and tokens may be sent over plain HTTP only to such an address."""
 
 import ipaddress
 

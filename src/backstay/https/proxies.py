@@ -105,7 +105,7 @@ def _value(name: str, environment: Mapping[str, str]) -> str:
 
 
 def proxy_headers(proxy: SplitResult) -> Mapping[str, str]:
-    """Return the `Proxy-Authorization` header for the user name and password in a proxy URL."""
+    """Return the `Proxy-Authorization` header for the credentials in a proxy URL, or no headers if the URL has no user name."""
     if proxy.username is None:
         return {}
     credentials = f"{unquote(proxy.username)}:{unquote(proxy.password or '')}"
@@ -121,7 +121,9 @@ def _is_link_local(host: str) -> bool:
 
 
 def _is_excepted(host: str, port: int, environment: Mapping[str, str]) -> bool:
-    """Check whether `NO_PROXY` matches the host. The standard library does not match networks or `*.DOMAIN`."""
+    """Check whether `NO_PROXY` matches the host. Networks and `*.DOMAIN` entries are handled here because the standard
+    library does not support them.
+    """
     entries = _value("no_proxy", environment).replace(",", " ").split()
     return any(
         _is_in_network(host, entry) or proxy_bypass_environment(f"{host}:{port}", {"no": entry.removeprefix("*.")})

@@ -22,7 +22,7 @@ OWN_FINALIZERS = frozenset(
         "snapshot.storage.kubernetes.io/volumesnapshotcontent-bound-protection",
     )
 )  # fmt: skip
-"""The finalizers that Kubernetes controllers add automatically to new objects that need them."""
+"""The finalizers that Kubernetes and its storage controllers add and remove automatically."""
 _CONSEQUENCES = {
     "kubernetes": "Kubernetes deletes every object in the namespace",
     "foregroundDeletion": "Kubernetes deletes the objects that it owns",

@@ -48,8 +48,8 @@ def is_uninstalling(obj: JsonObject | None) -> bool:
 
 
 def is_pending(obj: JsonObject | None) -> bool:
-    """Check whether the object is the Helm release record of an unfinished upgrade or rollback, which prevents Helm
-    from starting another.
+    """Check whether the object is the Helm release record of an unfinished install, upgrade or rollback. Helm refuses
+    to start another operation while one is pending.
     """
     return bool(revision_of(obj)) and text(obj, "metadata", "labels", "status").startswith("pending-")
 

@@ -86,7 +86,11 @@ def _add(branch: Branch, keys: int, size: int) -> None:
 
 
 def _with_keys(entries: Iterable[Sized], depth: int) -> Iterator[tuple[bytes, int, int]]:
-    """Yield one entry for each directory at or below the tree's deepest level, and one for each key in a shallower directory."""
+    """Yield the path, key count and value size of each entry in the tree.
+
+    Directories at or below the deepest level are yielded as totals. Keys in shallower directories are yielded
+    individually.
+    """
     current, is_deep, keys, size = None, False, 0, 0
     for entry in entries:
         key = entry.key

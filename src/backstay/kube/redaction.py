@@ -2,9 +2,9 @@
 
     data.password: c2VjcmV0      ->  data.password: <redacted: 6 bytes>
 
-Key names, sizes and metadata are kept. Annotations are also redacted if they contain a copy of the object, as written
-by `kubectl apply` and other tools, or an encoded or plain Secret value. An object that is stored under a Secret's etcd
-key is treated as a Secret regardless of its `kind`.
+Key names, sizes and metadata are kept. An annotation is redacted if it contains one of the Secret's values, in plain or
+encoded form. It is also redacted if it contains a copy of the object, which `kubectl apply` and other tools add. An
+object that is stored under a Secret's etcd key is treated as a Secret regardless of its `kind`.
 """
 
 import re

@@ -403,7 +403,7 @@ def excluded_by(
 
 
 def refuse_excluded(excluded: Excluded, objects: Objects, resources: Sequence[Resource], keys: Set[bytes]) -> None:
-    """Raise `Usage` if the user both selected and excluded the same type or object."""
+    """Raise `Usage` if the user excluded an object that they also selected individually, or excluded all of the selected types."""
     identities = filter(None, map(objects.layout.identify, sorted(keys)))
     both = [str(identity) for identity in identities if excluded.has(identity)]
     if resources and all((resource.group_resource, "") in excluded.names for resource in resources):

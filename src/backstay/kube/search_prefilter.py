@@ -66,7 +66,9 @@ def sieve_for(wanted: str, release: Release, *, shows_secrets: bool = True, is_d
 
 
 def may_be_default(wanted: str, objects: Objects) -> bool:
-    """Check whether `wanted` may occur in the name or value of a CRD default, which would not be present in the stored objects."""
+    """Check whether `wanted` may occur in a default value that a CRD defines, or in the name of its field. Defaults are
+    not present in the stored objects.
+    """
     definitions = objects.objects(Choice(objects.find("customresourcedefinitions")))
     schemas = (json.dumps(mappings(obj.json, "spec", "versions"), ensure_ascii=False) for obj in definitions)
     return any(wanted in schema and '"default":' in schema for schema in schemas)

@@ -115,8 +115,10 @@ class KubernetesObject:
     text: str = ""
     """The value as text, if `encoding` is `TEXT`."""
     stored_api_version: str = ""
-    """The `apiVersion` of the stored value. For CRDs, `json` may use a newer version, and `identity` takes its group
-    from the etcd key.
+    """The `apiVersion` of the stored value.
+
+    It can differ from the version in `json`, which may have been converted, and from the group in `identity`, which
+    comes from the etcd key.
     """
 
 

@@ -44,7 +44,7 @@ class Judgement:
 
     @property
     def held(self) -> int:
-        """The number of success conditions that are met."""
+        """The number of success conditions that are met. A correct answer to the opening question counts as one."""
         return sum(row.standing is FactState.YES for row in self.rows)
 
     @property

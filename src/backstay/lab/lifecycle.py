@@ -59,8 +59,8 @@ class Practice:
         return read_progress(self.place)
 
     def current(self) -> Current | None:
-        """Return the learner's current lab, or None if there is none. If the lab's supervisor is no longer running,
-        clean up its processes and stop the timer.
+        """Return the learner's current lab, or None if there is none. If the lab is recorded as running but its
+        supervisor has exited, clean up the lab's processes and stop the timer.
         """
         name = self.progress.current
         if name not in NAMES:

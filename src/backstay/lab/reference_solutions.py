@@ -111,8 +111,8 @@ def bench(
     look_seconds: float = POLL_SECONDS,
     within: Path | None = None,
 ) -> Iterator[Bench]:
-    """Start a lab in a temporary directory that is removed when the context exits. By default, the kubelet polls the
-    manifests more frequently than in a normal lab.
+    """Start a lab in a temporary directory, which is removed when the context exits. By default, the simulated kubelet
+    polls the manifests more frequently than it does in a normal lab.
     """
     with tempfile.TemporaryDirectory(prefix="lab-", dir=within, ignore_cleanup_errors=True) as directory:
         practice = Practice(LabsDirectory(Path(directory)), os.environ)

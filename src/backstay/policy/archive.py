@@ -1,4 +1,4 @@
-"""Pure functions that decide when a host's scheduled runs restart the change archive by taking an extra backup."""
+"""Pure functions that decide when a host takes an extra backup to restart continuous archiving after an interruption."""
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
@@ -12,16 +12,18 @@ need an extra backup during a rolling reboot or upgrade, and none should wait an
 eight snapshots a day.
 """
 _OVERDUE_SECONDS = 100
-"""The time that the archiving host has to store a change before it is considered overdue. It allows for the next timer run."""
+"""The number of seconds within which the archiving host must store a change. This is long enough for the host's timer
+to fire again.
+"""
 _SAME_RUN_SECONDS = 60
-"""The maximum difference between the timestamps of two hosts' scheduled runs at which both runs may still observe the
-same changes.
+"""The tolerance for comparing timestamps from two hosts. If their scheduled jobs ran within this many seconds of each
+other, they may have seen the same changes.
 """
 
 
 def may_restart(extra_backups: Iterable[datetime], now: datetime) -> bool:
-    """Check whether another extra backup may be taken to restart the change archive, given the times of previous extra
-    backups of any kind.
+    """Check whether the rate limit allows another extra backup to restart the change archive. `extra_backups` contains
+    the times of all previous extra backups, whatever triggered them.
     """
     times = of_last_day(extra_backups, now)
     if len(times) >= len(_PAUSES):
@@ -32,9 +34,9 @@ def may_restart(extra_backups: Iterable[datetime], now: datetime) -> bool:
 def is_abandoned(archived: int, samples: Sequence[tuple[int, int]]) -> bool:
     """Check whether another host has stopped archiving changes. `archived` is the Unix time of its last archive batch.
 
-    `looks` contains the `(time, revision)` pairs that this host has observed, newest last. The age of the batch is not
-    sufficient evidence, because no batches are written while etcd is idle. A wrong result costs an additional snapshot
-    but does not lose data.
+    `samples` contains the `(time, revision)` pairs that this host has observed, newest last. The age of the batch is
+    not sufficient evidence, because no batches are written while etcd is idle. A wrong result costs an additional
+    snapshot but does not lose data.
     """
     now, newest = samples[-1]
     lacks_change = any(second > archived and revision != newest for second, revision in samples)

@@ -9,13 +9,13 @@ from datetime import datetime, timedelta
 from backstay.policy.retention.policy import DAY, Policy
 
 _NEXT_BACKUPS = 3
-"""The number of additional backups to reserve space for. A new backup is stored before the one it replaces is marked
-for deletion, and the old backup remains for up to two more days.
+"""The number of additional backups to reserve space for. The margin is needed because a new backup is stored before the
+old one is marked for deletion, and the old one then remains for up to two more days.
 """
 
 
 def days_kept(policy: Policy) -> int:
-    """Return the number of days from which `policy` retains at least one backup."""
+    """Estimate how many different days are represented in the backups that `policy` retains."""
     days = (rule.within.length / max(rule.every.length, DAY) for rule in policy.every_rule)
     return math.ceil(max(sum(days), policy.all_within / DAY, policy.minimum_points))
 

@@ -10,11 +10,11 @@ ESTABLISHED = 7 * DAY
 than this.
 """
 _DAILY_LIMITS = ((ESTABLISHED, 48), (DAY, 24), (timedelta.min, 12))
-"""The daily limits on extra backups, as pairs of the deleted object's minimum age and the limit. Extra backups of any
-kind count towards every limit.
+"""The daily limits on extra backups. Each entry contains the minimum age of the deleted object and the limit that
+applies to it. Older objects have higher limits, so deleting new objects cannot use up the allowance for old ones.
 
-Older objects have higher limits, so deletions of new objects cannot use up their allowance. It also means that hosts
-need to share only the times of their extra backups.
+Every extra backup counts towards every limit, whatever triggered it. Hosts therefore need to share only the times of
+their extra backups.
 """
 
 

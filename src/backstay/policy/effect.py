@@ -13,7 +13,9 @@ _SHOWN_STARTS = 3
 _HOUR = timedelta(hours=1)
 _RATES = {_HOUR: "hourly", DAY: "daily"}
 _BURST = 10
-"""The gap in minutes above which a schedule that otherwise runs every minute is considered to run in bursts."""
+"""The threshold for the warning about bursts, in minutes. A schedule triggers the warning if it runs every minute and
+then pauses for longer than this.
+"""
 
 
 def next_starts(tier: Tier, now: datetime) -> list[datetime]:

@@ -5,7 +5,8 @@ A backup captures the data at its start time but cannot be restored until it fin
 *finish* within the RPO of the *start* of the last successful one; starting every 15 minutes would violate a 15-minute
 RPO each time. The start is brought forward by the sum of:
 
-* `allowance`, the time allowed for a backup: 1.5 times the longest recent successful run
+* `allowance`, the time allowed for a backup: 1.5 times the longest recent successful run, within a lower and an upper
+  limit
 * `LATENESS`, the delay of a cron job that checks once a minute
 
 With a cron schedule, the next backup starts at the first scheduled time after the last successful start, so any number

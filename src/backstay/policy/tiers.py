@@ -21,8 +21,8 @@ SHORTEST_RPO = timedelta(minutes=5)
 
 @dataclass(frozen=True, slots=True)
 class Thinning:
-    """The retention settings of a tier that thins its backups instead of keeping them for one fixed period:
-    duration-based `rules`, calendar `counts` and the number of most recent backups (`last`).
+    """Retention settings for a tier that keeps fewer backups as they age. `rules` are duration-based rules, `counts`
+    are rules such as `7 daily`, and `last` is the number of most recent backups to keep.
     """
 
     rules: tuple[Rule, ...] = ()
@@ -103,8 +103,8 @@ class Tier:
         thinning = self.thinning
         if thinning is None:
             return retention_of(self.every, self.keep, self.archived_for, self.zone)
-        # Shorten the keep-all period so that a rule such as `1h:2d` can take effect. Count-based rules guarantee only
-        # the backups that they select.
+        # Shorten the period in which all backups are kept, so that a rule such as `1h:2d` can take effect. If there are
+        # only count-based rules, use one day, because they do not promise to keep every recent backup.
         youngest = (
             min([EVERY_POINT_WITHIN, *(rule.within.length for rule in thinning.rules)]) if thinning.rules else DAY
         )

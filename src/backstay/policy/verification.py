@@ -32,7 +32,9 @@ def due(points: Iterable[Checked], now: datetime, *, within: timedelta, last_rou
 
 
 def oldest(points: Iterable[Checked]) -> datetime | None:
-    """Return the time since which the most overdue backup has gone unverified, or None if there are no backups."""
+    """Return the time at which the most overdue backup was last verified, or its creation time if it has never been
+    verified. Returns None if there are no backups.
+    """
     return min((_since(point) for point in points), default=None)
 
 

@@ -82,8 +82,8 @@ def _open_newest(data_directory: Path, log_directory: Path | None) -> OpenedStor
 
 
 def has_other_data(data_directory: Path, earlier: DataStamp, *, was_empty: bool) -> bool:
-    """Check whether the member has data that the plan did not account for: a different database file that contains
-    writes, or user keys in a previously empty database.
+    """Check whether the member has data that the plan did not account for. This is the case if the database file has
+    been replaced by one that contains writes, or if a previously empty database now contains user keys.
 
     A new database without any writes is ignored, because an etcd in a crash loop creates one.
     """

@@ -69,8 +69,8 @@ def given_up_directories(host: Host) -> set[Path]:
 
 
 def expected_to_join(host: Host, etcd: Installation) -> frozenset[str]:
-    """Return the hosts that were expected to join after the last recovery. The backup taken by that recovery predates
-    their joining, so their absence from it does not mean that they have left.
+    """Return the hosts that were expected to join the cluster after the last recovery. That recovery took a backup
+    before they could join, so the backup does not list them even though they have not left the cluster.
     """
     kept = [earlier for earlier in earlier_recoveries(host, etcd) if not earlier.is_rolled_back]
     return kept[-1].joining if kept else frozenset()

@@ -62,9 +62,9 @@ def counted(voter: Voter, votes: Iterable[Vote], now: int) -> Iterator[Vote]:
 def bound_to(voter: Voter, votes: Iterable[Vote], gone: Collection[str], now: int) -> str:
     """Return the host that this host has voted for and is still waiting on, or an empty string if there is none.
 
-    Until that host responds, this host must not bootstrap a cluster, vote for another host or start its old etcd. The
-    other host responds by casting a newer vote, which shows that it has not bootstrapped a cluster and releases this
-    host's vote.
+    Until that host responds or is declared lost, this host must not bootstrap a cluster, vote for another host or start
+    its old etcd. The other host responds by casting a newer vote. This shows that it has not bootstrapped a cluster,
+    and releases this host from its vote.
     """
     has_answered = any(vote.host == voter.founder for vote in counted(voter, votes, now))
     return "" if has_answered or voter.founder in gone else voter.founder
@@ -76,9 +76,9 @@ def missing_votes(
     """Return the hosts whose votes are missing, or an empty tuple if this host may bootstrap the cluster. At least one
     of the returned hosts must vote for this host first.
 
-    `members` lists all members of the old cluster. A majority of them, including this host, is sufficient. Without a
-    majority, every other host must either vote for this host or be declared lost, except that one host may cast a vote
-    that does not name a host.
+    `members` lists all members of the old cluster. A majority of them, including this host, is sufficient unless this
+    host has itself cast an open vote (one that does not name a host). Otherwise, every other host must either vote for
+    this host or be declared lost, except that one host may cast an open vote.
     """
     usable = list(counted(voter, votes, now))
     others = [name for name in members if name != voter.name]

@@ -31,8 +31,9 @@ def exclusive(host: Host, disk: Disk, *, has_driver: bool = False) -> Iterator[P
     """Lock this host's recovery directory and yield its path. Raises `RecoveryUnfinished` if another command is
     operating on the host.
 
-    Only a confirmed recovery or repair takes this lock, so disk writes are not throttled in favour of etcd while it is
-    held. `has_driver` means that the caller is part of the multi-host command that holds the `ADMINISTRATOR` lock.
+    While the lock is held, backstay does not throttle its disk writes to protect etcd, because only a confirmed
+    recovery or repair takes the lock. `has_driver` means that the caller is part of the multi-host command that holds
+    the `ADMINISTRATOR` lock.
     """
     directory = host.path(DIRECTORY)
     with translated(directory):

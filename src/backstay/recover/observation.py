@@ -138,8 +138,10 @@ def with_data(
 
 
 def with_hashes(state: ClusterState, etcd: Installation, clock: Clock) -> ClusterState:
-    """Return `state` with a hash for each healthy member, computed at the highest of their revisions. Members of
-    separate clusters are not compared.
+    """Return `state` with a hash for each healthy member, computed at the highest of their revisions.
+
+    `state` is returned unchanged unless there are at least two healthy members, they all belong to the same cluster and
+    the local member is one of them.
     """
     clusters = serving_clusters(state.members)
     if len(clusters) != 1 or len(serving := clusters[0]) < 2 or not state.members[0].serves:

@@ -133,11 +133,12 @@ class Recovery:
 
     @contextlib.contextmanager
     def planning(self, *, ignores_join: bool = False) -> Iterator[None]:
-        """Wrap the planning phase, raising `RecoveryUnfinished` instead of the original error if planning fails because
-        another recovery has started to move files.
+        """Provide a context for the planning phase. If planning fails because another recovery has started to move
+        files, `RecoveryUnfinished` is raised instead of the original error. It is also raised on entry if a recovery is
+        already unfinished.
 
-        Multi-host commands set `ignores_join` to disregard an unfinished join, which cannot be completed once its
-        cluster is lost.
+        Multi-host commands set `ignores_join` to disregard an unfinished join, because a join cannot be completed once
+        its cluster is lost.
         """
         if ignores_join and isinstance(self.stopped(), JoinPlan):
             yield
@@ -200,8 +201,8 @@ class Recovery:
         return voter_of(self._tools.host, name, self.data_directory())
 
     def with_vote(self, survivor: Survivor) -> Survivor:
-        """Return `survivor` with this host's vote for the founding member added. If this host has not voted, add its
-        response to the hosts that voted for it.
+        """Return the member summary `survivor` with this host's vote for the founding member added. If this host has
+        not voted, the summary instead includes a response that releases the hosts that voted for it.
         """
         journal = self._newest()
         if journal is not None and journal.state is State.STANDING_BY:
@@ -277,11 +278,11 @@ class Recovery:
         return report
 
     def stand_by(self, plan: StandByPlan, answers: Answers = NO_ANSWERS) -> StandByReport:
-        """Stop the control plane on this host, even if a recovery is unfinished. Raises `HostBound` or the same errors
-        as `begin`.
+        """Stop the control plane on this host, even if a recovery is unfinished. Raises the same errors as `begin`.
 
-        If this host has already voted for another host as the founding member, the vote is kept unless `answers`
-        releases it and the plan specifies a founding member.
+        If this host has already voted for another host as the founding member, that vote is kept by default. If the
+        plan specifies a different founding member, `answers` must release this host from its earlier vote; otherwise,
+        `HostBound` is raised.
         """
         founder = voter_of(self._tools.host, plan.cluster_name, plan.data_directory).founder
         if founder and not plan.founder:
@@ -376,7 +377,9 @@ class Recovery:
                 control_plane.stop_and_hold(self._work(journal))
 
     def require_restartable(self, plan: HostPlan) -> None:
-        """Raise `StartPrevented` if a running component of `plan` might not restart after being stopped."""
+        """Raise `StartPrevented` if a running component of `plan` might not restart after being stopped. The check is
+        skipped if `skip_preflight` is set.
+        """
         tools = self._tools
         if not tools.skip_preflight:
             members = Members(tools.host, disk=tools.disk, clock=tools.clock, aside=plan.aside)
@@ -417,12 +420,14 @@ class Recovery:
                     journal.advance(Event.END_ROLLBACK)
 
     def rollback_loss(self, before: str = "", cluster_name: str = "") -> RollbackLoss:
-        """Return the recovery that a rollback would undo and the writes made since. Raises `RecoveryAbsent` if there is
-        no such recovery.
+        """Return the recovery that a rollback would undo and the writes made since that recovery. Raises
+        `RecoveryAbsent` if there is no such recovery.
 
-        A host that is on standby after an earlier recovery has two possible rollback targets, so `before` must be the
-        ID of that recovery. An empty `before` raises `RollbackRefused`, and any other ID raises `RecoveryAbsent`. Also
-        raises the same errors as `refuse_emptying`, unless other hosts may still have the old data.
+        If a host was recovered and later put on standby, a rollback is ambiguous: it could end the standby or undo the
+        recovery. In that case, `before` must be the ID of the recovery. An empty `before` raises `RollbackRefused`, and
+        any other ID raises `RecoveryAbsent`.
+
+        Also raises the same errors as `refuse_emptying`, unless other hosts may still have the old data.
         """
         journal, _ = self._rollback_target(before)
         loss = loss_of(journal, self._tools.credentials, self._tools.clock)
@@ -433,14 +438,14 @@ class Recovery:
 
     def has_restored_pki(self, before: str = "") -> bool:
         """Check whether the recovery installed certificates and keys from a backup, which a rollback would also remove.
-        Raises the same errors as `rollback_loss`.
+        `before` selects the recovery as in `rollback_loss`.
         """
         journal, _ = self._rollback_target(before)
         return self._work(journal).pki.has_begun
 
     def finished_recovery(self, before: str = "") -> RecoveryJournal | None:
-        """Return the recovery that a rollback would undo if it has finished and replaced existing data, otherwise None.
-        Raises the same errors as `rollback_loss`.
+        """Return the recovery that a rollback would undo, provided that it has finished and replaced existing data.
+        Otherwise, return None. `before` selects the recovery as in `rollback_loss`.
         """
         journal, _ = self._rollback_target(before)
         return (
@@ -450,7 +455,8 @@ class Recovery:
         )
 
     def recovered(self) -> str:
-        """Return the ID of the recovery that made this host a member of its cluster, or "" if there is none.
+        """Return the ID of the finished recovery that made this host a member of its multi-member cluster, or "" if
+        there is none.
 
         If a recovered host is on standby, it can restart with either its current data or the data from before that
         recovery.
@@ -547,10 +553,11 @@ class Recovery:
         return self._run_steps(self._work(earlier))
 
     def _rollback_target(self, before: str) -> tuple[RecoveryJournal, RecoveryJournal | None]:
-        """Return the plan that a rollback would undo, and this host's standby plan, which the rollback also ends.
+        """Return the plan that a rollback would undo, and this host's standby plan if it has one. The rollback ends the
+        standby too.
 
-        All hosts of a cluster are put on standby before they roll back. A host that is on standby for another reason is
-        only restarted.
+        All hosts of a cluster are put on standby before they roll back. If this host is on standby for another reason,
+        the rollback only restarts it.
         """
         target = self._newest()
         standby = None
@@ -597,8 +604,8 @@ class Recovery:
         return journal
 
     def _recovery_under(self, standby: RecoveryJournal) -> RecoveryJournal | None:
-        """Return the recovery before `standby` that --resume and --rollback apply to. It must be unfinished or involve
-        several hosts.
+        """Return the recovery that --resume and --rollback apply to while this host is on standby. This is the last
+        recovery before `standby`, provided that it is unfinished or involved several hosts. Otherwise, return None.
         """
         earlier = journals.before(standby, self._tools.disk, self._tools.clock)
         if earlier is not None and (earlier.state in UNFINISHED or is_of_several(earlier.plan)):
@@ -623,7 +630,8 @@ class Recovery:
 def _instead_of_rollback(journal: RecoveryJournal) -> str:
     """Return the advice to show when a rollback is refused because another host is serving a recovered cluster.
 
-    A founding host that has not yet swapped its data directory is not part of that cluster, so it is advised to join.
+    If this host was creating a cluster but has not swapped its data directory yet, it is not part of the recovered
+    cluster and is advised to join it.
     """
     if journal.state is State.FINISHED:
         return ""

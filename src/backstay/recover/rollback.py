@@ -194,8 +194,8 @@ def refuse_emptying(losses: Sequence[RollbackLoss], typed: str) -> None:
 
 
 def greatest_loss(losses: Iterable[RollbackLoss]) -> RollbackLoss:
-    """Return the largest of the members' losses, which represents the loss for the whole cluster. The first member's
-    count already includes the writes of members that joined later.
+    """Return the largest of the members' losses, which represents the loss for the whole cluster. The losses are not
+    added up, because the first member's count already includes the writes counted by members that joined later.
     """
     return max(losses, key=lambda loss: (loss.needs_name, loss.writes or 0, loss.writes is None))
 
@@ -214,7 +214,9 @@ def refuse_unnamed(losses: Sequence[RollbackLoss], typed: str) -> None:
 
 
 def refuse_going_back_alone(plan: HostPlan, credentials: Credentials, clock: Clock, next_step: str = "") -> None:
-    """Raise `RollbackRefused` if another host is serving a cluster that does not include this host's old member."""
+    """Raise `RollbackRefused` if another host is serving a cluster that does not include this host's old member, or if
+    that member was permanently removed from its cluster.
+    """
     if isinstance(plan, StandByPlan) and plan.leaving:
         raise errors.RollbackRefused(
             f"`{plan.cluster_name}` was permanently removed from its cluster, so etcd cannot start here with the old data",

@@ -85,8 +85,8 @@ def plan_stand_by(
     """Create the plan for putting this host on standby. If an earlier recovery moved manifests to `aside`, the plan
     reuses that directory.
 
-    `recovered` is the ID of the recovery that made this host a member, or "" if there is none. See `StandByPlan` for
-    `founder` and `is_founding`.
+    `recovered` is the ID of the recovery in which this host became a member of its current cluster, or "" if there is
+    none. See `StandByPlan` for `founder` and `is_founding`.
     """
     host = of_host(facts, began, host_root, aside)
     return StandByPlan(
@@ -187,7 +187,9 @@ def later_than(seen: Iterable[Survivor], began: datetime) -> datetime:
 
 
 def refuse_unknown_founder(founder: str, facts: HostFacts, remembered: Iterable[Member]) -> None:
-    """Raise `Usage` if `founder` is not one of the members listed in this host's files or backups."""
+    """Raise `Usage` if `founder` is not one of the members listed in this host's files or backups. The check is skipped
+    if the files do not list any other member.
+    """
     names = {name_of(member) for member in known_members(facts.etcd, members_on_disk(facts.etcd))}
     names.add(facts.cluster_name)
     if len(names) > 1 and founder not in (*names, *map(name_of, remembered)):
@@ -202,8 +204,8 @@ def refuse_unable_to_join(founder: str, facts: HostFacts, host: Host, clock: Clo
     """Raise `StartPrevented` if the local member is serving requests and would be unable to join `founder` after the
     recovery.
 
-    A member that is not serving requests may always vote, so that the cluster can be recovered before this host is
-    repaired.
+    If the member is not serving requests, this host may always vote for `founder`, so that the cluster can be recovered
+    before this host is repaired.
     """
     etcd = facts.etcd
     listed = (member for member in known_members(etcd, members_on_disk(etcd)) if name_of(member) == founder)

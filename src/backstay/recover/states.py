@@ -9,7 +9,7 @@ from enum import Enum, StrEnum, auto
 from typing import Any
 
 NEW_HOST_STEP = "kubelet"
-"""The name of the step that appears only in a plan for a new machine."""
+"""The name of the step that is used only when recovering onto a new machine."""
 
 
 class Task(StrEnum):
@@ -27,7 +27,9 @@ class State(Enum):
     FINISHED = auto()
     ROLLING_BACK = auto()
     OLD_DATA_BACK = auto()
-    """The rollback has moved the old directories back, so its progress can no longer be inferred from their names."""
+    """The rollback has moved the old directories back. From this point on, the directory names no longer show how far
+    the rollback has progressed.
+    """
     ROLLED_BACK = auto()
 
     STOPPING = auto()

@@ -49,8 +49,8 @@ def voter_of(host: Host, name: str, data_directory: Path | None = None) -> Voter
 
 @dataclass(frozen=True, slots=True)
 class Answers:
-    """The summary lines from other hosts and the names of permanently lost hosts, which can release this host from its
-    vote for a founding member.
+    """The information that can release this host from its vote for a founding member: the summary lines printed by
+    other hosts, and the names of permanently lost hosts.
     """
 
     seen: tuple[Survivor, ...] = ()
@@ -72,7 +72,7 @@ def refuse_waiting(host: Host, name: str, data_directory: Path, answers: Answers
 
 
 def line_with_answer(survivor: Survivor, voter: Voter) -> Survivor:
-    """Add the time at which this host relinquished the votes that it had received to its summary line.
+    """Add a timestamp to this host's summary line, to show when it gave up the votes that other hosts had cast for it.
 
     The line is unchanged if this host is voting for another host or has never voted.
     """
@@ -82,8 +82,8 @@ def line_with_answer(survivor: Survivor, voter: Voter) -> Survivor:
 
 
 def votes_of(survivors: Iterable[Survivor], known: PresentStore) -> tuple[Vote, ...]:
-    """Extract the votes from the hosts' summary lines. A host whose member ID has never appeared in the local data
-    `known` belongs to a newer cluster.
+    """Extract the votes from the hosts' summary lines. If a host's member ID has never appeared in the local data
+    `known`, that host belongs to a newer cluster.
 
     A host that is not voting for another host may list itself as the founding member, as a response to the hosts that
     voted for it.

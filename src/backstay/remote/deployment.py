@@ -90,7 +90,9 @@ def read_setup(session: Session) -> Setup | None:
 
 
 def plan_host(session: Session, setup: Setup) -> HostPlan:
-    """Check that this host can access etcd and the repositories, and determine which changes are needed."""
+    """Check this host's access to the repositories and determine which changes are needed. On a remote host, also check
+    that etcd is accessible.
+    """
     local = _installation(session, setup)
     is_remote = setup.in_place is None
     manager = _systemd(local.root) if is_remote else systemd.running_systemd()

@@ -292,7 +292,7 @@ def conclude(rows: Sequence[HostDiagnosis], hosts_option: Command, unfinished: U
     members = (replace(row.seen, unfinished=unfinished or row.seen.unfinished) for row in rows if row.seen is not None)
     state = ClusterState(members=tuple(members))
     answer = partial(ClusterDiagnosis, severity=Severity.ERROR, hosts=tuple(rows))
-    # An unreachable host is reported before any other problem, so the assessment does not need to mention it.
+    # Unreachable hosts are reported before any other problem, so they can be ignored in this assessment.
     match verdict := verdicts.if_missing_are_gone(decide(state)):
         case verdicts.Finish(begun):
             option = Command(" --rollback" if unfinished is Unfinished.ROLLBACK else " --resume")
@@ -335,8 +335,8 @@ def with_stalls(
     command_for: Callable[[HostDiagnosis, DiagnosedCause], str],
     skipped: Sequence[str] = (),
 ) -> ClusterDiagnosis:
-    """Add the reasons why the cluster is slow or unstable to the affected members' rows, without side effects. `look`
-    returns a command that shows more detail.
+    """Add the reasons why the cluster is slow or unstable to the rows of the affected members, without side effects.
+    `command_for` returns a command that shows more detail.
     """
     views = sorted(
         ((one, row.host) for row in diagnosis.hosts for one in row.vitals), key=lambda view: view[0].is_local
@@ -382,8 +382,8 @@ def with_stalls(
 
 
 def _is_cause(delay: Fault, answer: HostDiagnosis | ClusterDiagnosis, timeouts: Collection[str]) -> bool:
-    """Check whether `delay` is the root cause of the problem diagnosed so far in `answer`. The causes in `timeouts` are
-    treated as mere timeouts.
+    """Check whether `delay` is the root cause of the problem diagnosed so far in `answer`. The causes listed in
+    `timeouts` are treated as timeouts, which a delay can explain.
     """
     fault = answer.fault or Fault(link=Link.QUORUM, role=Role.CAUSE)
     if answer.cause in timeouts:
@@ -392,8 +392,8 @@ def _is_cause(delay: Fault, answer: HostDiagnosis | ClusterDiagnosis, timeouts: 
 
 
 def _explained_by(diagnosed: DiagnosedCause, diagnosis: ClusterDiagnosis, *, are_all_up: bool) -> set[str]:
-    """Return the single-host diagnoses that are only timeouts caused by `ailment`. `are_all_up` means that the problem
-    was observed while all members were running.
+    """Return the causes that a single host may report but that are really timeouts caused by `diagnosed`. `are_all_up`
+    means that the problem was observed while all members were running.
     """
     explained = {NONE}
     if are_all_up and (diagnosed.cause is Cause.PROCESS or diagnosed.sign is Sign.OPEN_FILES):
@@ -511,8 +511,8 @@ def _before_recovery(rows: Sequence[HostDiagnosis], verdict: verdicts.SettledVer
 
 
 def _row_with_cause(rows: Sequence[HostDiagnosis], concerned: Collection[str]) -> HostDiagnosis:
-    """Return the row of the host that has the root cause. Within one layer of the dependency chain, prefer the hosts in
-    `concerned`, then the least disruptive fix.
+    """Return the row of the host that has the root cause. If several hosts have a problem in the same layer of the
+    dependency chain, prefer the hosts in `concerned`. Among those, prefer the host with the least disruptive fix.
     """
 
     def order(row: HostDiagnosis) -> tuple[int, ...]:
@@ -554,8 +554,8 @@ def _sentence(verdict: verdicts.Verdict) -> str:
 
 
 def _show_firewall(cut_off: verdicts.Members, state: ClusterState) -> Command:
-    """Return a command that shows the firewall rules on the host with the most failed connections. Ties go to the
-    target host, because firewalls usually filter incoming traffic.
+    """Return a command that shows the firewall rules on the host with the most failed connections. In a tie, the host
+    that receives the connections is chosen, because firewalls usually filter incoming traffic.
     """
     targets = Counter(link.host for member in state.members for link in member.blocked_links)
     failed = targets + Counter({member.host: len(member.blocked_links) for member in state.members})
@@ -573,8 +573,8 @@ def _with_links(rows: Sequence[HostDiagnosis], hosts: Hosts, data_dir: Path | No
 def _member_of(host: str, facts: Facts, diagnosis: Diagnosis, *, needs_other_hosts: bool) -> MemberState:
     """Return the state of this host's member for the cluster assessment, including the cause that `doctor` found here.
 
-    Each host hashes a different revision, so a hash mismatch found by this host is recorded as a history break on its
-    member.
+    The hosts' hashes cannot be compared because each host hashes a different revision. If this host found a hash
+    mismatch, it is therefore recorded as a history break on its member.
     """
     member, cause = replace(state_of(facts).members[0], host=host, hash=None), diagnosis.cause
     if member.serves:

@@ -49,8 +49,8 @@ def find_blocked_links(
 def blocked_link(
     host: str, urls: Sequence[str], from_afar: Mapping[str, Attempt], from_itself: Mapping[str, Attempt]
 ) -> BlockedLink | None:
-    """Return a blocked link to the member on `host` if each of its `urls` is less reachable from the remote host than
-    from `host` itself, otherwise None.
+    """Return a blocked link to the member on `host`, or None. The link is blocked if, for each of `urls`, a connection
+    from another host (`from_afar`) got less far than one from `host` itself.
     """
     tried = [url for url in urls if url in from_afar and url in from_itself]
     if not tried or any(from_afar[url].reach >= from_itself[url].reach for url in tried):

@@ -85,8 +85,10 @@ def plan_repair(session: Session, name: str, request: RepairRequest) -> HostRepa
 
 
 def make_repair(session: Session, confirmed: HostRepair, request: RepairRequest) -> HostRepair:
-    """Apply the confirmed repair on the remote host. A repair marked as safe is applied even if its steps differ from
-    those confirmed, because they include the current revision.
+    """Apply the confirmed repair. Runs on the remote host.
+
+    The repair is planned again and is skipped if it no longer matches the confirmed one. Repairs marked as safe are
+    exempt from this comparison, because their steps mention the current revision, which may have changed.
     """
     session.keep_log("repair")
     executor, plan, cause = _plan(session, request)

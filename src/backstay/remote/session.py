@@ -1,9 +1,11 @@
 """The remote side of --hosts. `backstay --remote-session` reads calls from stdin and writes responses to stdout:
 
-    host:    {"backstay": VERSION, "time": SECONDS}
-    caller:  {"call": NAME, "arguments": [...]}             plus an empty heartbeat line every few seconds
-    host:    {"phase": TEXT} and {"warning": TEXT}, then {"result": ...} or {"error": {...}}
-    host:    {"request": TEXT}, during a call                 caller:  {"done": true or false}
+    host:    {"backstay": VERSION, "time": SECONDS, "key": PUBLIC_KEY}
+    caller:  {"call": NAME, "arguments": ENCRYPTED, "key": PUBLIC_KEY}
+    caller:  an empty heartbeat line every few seconds
+    host:    {"phase": TEXT} and {"warning": TEXT}, then {"result": ENCRYPTED} or {"error": {...}}
+    host:    {"request": TEXT}, during a call
+    caller:  {"done": true or false}, in response to a request
     both:    {"stream": ...}, at any time: see `tunnel`
 
 Both sides must run the same version, so this protocol is not stable. Names and secrets are sent only in these messages,

@@ -28,8 +28,8 @@ _CONNECT_SECONDS = 3.0
 
 
 def needs_tunnel(url: str, peer_urls: Sequence[str]) -> bool:
-    """Check whether `url` is a loopback address on another machine and so requires a tunnel. `peer_urls` belong to the
-    host that needs to connect.
+    """Check whether a tunnel is needed because `url` is a loopback address on another machine. `peer_urls` are the peer
+    URLs of the host that needs to connect.
     """
     return is_loopback(Endpoint.parse(url).host) and not all(is_loopback(Endpoint.parse(own).host) for own in peer_urls)
 

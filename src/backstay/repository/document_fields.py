@@ -84,8 +84,8 @@ class Fields:
     def choice[T](self, name: str, meanings: Mapping[str, T]) -> T:
         """Read a string field and return its value in `meanings`.
 
-        An unknown string is attributed to a newer release, because treating it as corruption would cause a repair to
-        discard the file.
+        An unknown string raises `RepositoryNewer`. It is not treated as corruption, because a repair would then discard
+        a file that a newer release has written.
         """
         word = self.text(name)
         if word not in meanings:

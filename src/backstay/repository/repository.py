@@ -96,7 +96,9 @@ class Repository:
         self.losses: Losses | None = None
         """The files written off as lost, or None until `written_off` has loaded them."""
         self.unchecked: tuple[str, ...] = ()
-        """Descriptions of what could not be checked when a repository with missing files was opened with its recovery kit."""
+        """Descriptions of the checks that had to be skipped. Checks are skipped when the recovery kit is used to open a
+        repository from which files are missing.
+        """
         self.forwarding = ""
         """The warning from the forwarding note at this location, or an empty string if the repository has not been moved."""
         self.warn: Callable[[str], None] = lambda text: None
@@ -205,8 +207,8 @@ class Repository:
         return wrap_epoch(key, self.services.recipient(recipient.type, recipient.public), self.id)
 
     def require_trust(self, number: int, where: str) -> None:
-        """Raise `RepositoryRolledBack` if trust document `number`, which was in effect when the object `where` was
-        written, is missing.
+        """Raise `RepositoryRolledBack` if trust document `number` is missing. That document was in effect when the
+        object `where` was written.
         """
         self.check_for_trust_document(number)
         if number > self.trust.number:
@@ -220,7 +222,9 @@ class Repository:
             )
 
     def check_for_trust_document(self, number: int) -> None:
-        """Reload the trust documents if document `number` is newer than any that have been read so far."""
+        """Reload the trust documents if document `number` is newer than all those read so far. The reload is attempted
+        only once for each number.
+        """
         if number > max(self.trust.number, self._sought):
             self._sought = number
             self.read_trust()
@@ -234,7 +238,9 @@ class Repository:
         self.read_trust()
 
     def read_trust(self) -> None:
-        """Reload the trust documents. Raises `RepositoryRolledBack` if they no longer include the previously current document."""
+        """Reload the trust documents. Raises `RepositoryRolledBack` if the document that was current before the reload
+        is no longer among them.
+        """
         documents = dict(self.root_documents)
         history = _read_trust(self.store, self.description, documents)
         if self.trust.sha256 and all(trust.sha256 != self.trust.sha256 for trust in history):
@@ -296,11 +302,12 @@ def create(
     entropy: Entropy,
     keep: Callable[[Repository], None] = lambda _: None,
 ) -> Repository:
-    """Create a repository at an empty location. The callback `keep` is called first, and nothing is written if it
-    raises.
+    """Create a repository at an empty location. The callback `keep` is called before the first write, so nothing is
+    written if it raises.
 
-    Raises `RepositoryExists`, or `RecipientsTooFew` unless there are at least two recipients and one is offline.
-    `backstay.json` is written last, so its presence indicates a complete repository.
+    Raises `RepositoryExists` if the location is in use. An encrypted repository requires at least two recipients, one
+    of them offline; otherwise `RecipientsTooFew` is raised. `backstay.json` is written last, so its presence indicates
+    a complete repository.
     """
     if founding.encryption is Encryption.SEALED:
         require_recipients(founding.recipients)
@@ -343,11 +350,11 @@ def open_repository(
 ) -> Repository:
     """Open the repository in `store`.
 
-    If `roots` is given, the repository's root key must be one of them. `services` provides access to recipients in key
-    management services.
+    If `roots` is given, the repository description must list at least one of those root keys. `services` provides
+    access to recipients in key management services.
 
     Raises `RepositoryMissing`, `RepositoryNewer`, `RepositoryRolledBack` (for a different root key), `SignatureWrong`,
-    `ChainBroken`, `ObjectDamaged` or a storage error.
+    `ChainBroken`, `ObjectMissing`, `ObjectDamaged` or a storage error.
     """
     try:
         data = read_all(store, object_names.DESCRIPTION, limit_bytes=LARGEST_DOCUMENT)

@@ -1,4 +1,6 @@
-"""Warn the user about history breaks and extra backups, which can mean that the newest backup is not the right one to use."""
+"""Warn the user when the newest backup may not be the right one to restore, because etcd has lost data (a history
+break) or the backup was unscheduled.
+"""
 
 import os
 from collections.abc import Iterable, Sequence
@@ -37,7 +39,9 @@ def warn_of(breaks: Iterable[Finding], reporter: Reporter) -> None:
 def warn_of_breaks(
     repository: Repository, access: Access, cluster: str, reporter: Reporter, *, with_deletions: bool = True
 ) -> None:
-    """Warn about the unresolved history breaks of `cluster`, or of all clusters if it is empty. Storage errors are propagated."""
+    """Warn about the unresolved history breaks of `cluster`, or of all clusters if it is empty. Breaks caused by
+    deleted keys are omitted if `with_deletions` is False. Storage errors are propagated.
+    """
 
     def find_deletion(name: str, backup: str) -> MassDeletion | None:
         return state_of(access, repository).deletion_after(name, backup)
@@ -50,7 +54,7 @@ def warn_of_breaks(
 
 
 def warn_if_extra(repository: Repository, newest: Manifest, access: Access, reporter: Reporter) -> None:
-    """Warn if `newest` is an extra backup that may be missing deleted data. Storage errors are propagated."""
+    """Warn if `newest` is an extra (unscheduled) backup from which deleted data may be missing. Storage errors are propagated."""
     if extra_backups(repository, [newest]):
         deletions = read_log(access.state_directory, newest.cluster).deletions
         if warning := doubt_about_extra_backup(repository, newest, deletions):
@@ -58,8 +62,8 @@ def warn_if_extra(repository: Repository, newest: Manifest, access: Access, repo
 
 
 def warn_of_deletions(repository: Repository, state: State, access: Access, reporter: Reporter) -> None:
-    """Warn about deletions recorded on this host whose objects are missing from the restore point `state`. Storage
-    errors are propagated.
+    """Warn if objects are missing from the restore point `state` because they were deleted before it. Only deletions
+    that this host has recorded are considered. Storage errors are propagated.
     """
     point = state.point
     if not os.path.exists(StateDirectory(access.state_directory).cluster(point.cluster).deletions):

@@ -91,8 +91,8 @@ def files_at(text: str, access: Access) -> Iterator[Sequence[BucketFile]]:
 
 
 def explain_address(problem: errors.BackstayError, text: str, access: Access) -> None:
-    """Adjust the advice in a `RepositoryMissing` error for a source URL, because the user wants to read a snapshot
-    rather than create a repository.
+    """Adjust the advice in a `RepositoryMissing` error when the URL was given as a source. In that case, the user wants
+    to read a snapshot rather than create a repository.
     """
     if not is_address(text):
         return

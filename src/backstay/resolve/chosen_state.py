@@ -1,8 +1,8 @@
 """Select the restore point that a command, the library or the console reads from a repository.
 
 Without `--at`, this is the newest restore point: the latest backup plus the archived changes after it. If the user did
-not specify a repository, `copy_choice` selects one first. A command that searches for the data before a deletion
-specifies the restore point that it found.
+not specify a repository, `copy_choice` selects one first. Commands that look for the data from just before a deletion
+find the restore point themselves and specify it explicitly.
 """
 
 from contextlib import suppress
@@ -44,9 +44,9 @@ class ChosenState:
     last_sequence: int
     """The sequence number of the newest manifest that was read in the restore point's lineage."""
     unread: tuple[Omission, ...] = ()
-    """The reasons why this repository may contain a newer restore point. The caller reports them with `report_unread`."""
+    """Problems that may be hiding a newer restore point in this repository. The caller reports them with `report_unread`."""
     elsewhere: tuple[Omission, ...] = ()
-    """The reasons why another repository may contain a newer restore point. `choose_copy` or `opened_repository` has
+    """Indications that another repository may contain a newer restore point. `choose_copy` or `opened_repository` has
     already reported them.
     """
 
@@ -74,11 +74,12 @@ def choose_state(
 ) -> ChosenState:
     """Return the restore point that `at` selects, or the newest restore point if `at` is empty.
 
-    `copies` is the result of `choose_copy` if the user did not specify a repository. If the latest backup cannot be
-    decrypted, `KeyUnavailable` is raised unless `accepts_older` is set, in which case the newest readable restore point
-    is returned. If `accepts_damage` is set, a full backup ID is accepted even if other manifests are corrupt.
+    `copies` is the result of `choose_copy` if the user did not specify a repository. If `at` is empty and the latest
+    backup cannot be decrypted, `KeyUnavailable` is raised; with `accepts_older`, the newest readable restore point is
+    returned instead. If `accepts_damage` is set, a full backup ID is accepted even if other manifests are corrupt.
 
-    Warns about history breaks and deletions that precede the restore point. Raises the same errors as `choose`.
+    If `at` is empty or `latest`, this also warns about history breaks and deletions that precede the restore point.
+    Raises the same errors as `choose`.
     """
     catalogue = read_candidates(repository, at or LATEST, cluster)
     if accepts_damage and catalogue.damage and catalogue.is_named(at):

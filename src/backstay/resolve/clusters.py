@@ -60,8 +60,10 @@ class Reached:
     """Whether this host has another etcd, or an etcd configuration that could not be read."""
 
     def report(self, reporter: Reporter) -> None:
-        """Report the reasons for the connection options, as notes if the user may have meant another etcd and otherwise
-        as details.
+        """Report how the connection options were chosen.
+
+        The reasons are shown as notes if the user may have meant another etcd, and are otherwise only logged as
+        details. The warning about an unverified server certificate is always shown.
         """
         for reason in self.reasons:
             if self.is_doubtful or reason == _UNVERIFIED:

@@ -131,7 +131,11 @@ def host_configuration(given: str, environment: Mapping[str, str], host: Host) -
 
 
 def config_of_host(given: str, environment: Mapping[str, str], host: Host) -> str:
-    """Return the value of `--config`, falling back to the host's system configuration file even if the host root is not `/`."""
+    """Return the value to use for `--config`.
+
+    If no configuration file is specified or found in the usual way, fall back to the system configuration file under
+    the root directory of `host`, which may differ from `/`.
+    """
     if given or environment.get(VARIABLE) or configuration_file("", environment, Path()) is not None:
         return given
     return str(file) if file_status.is_file(file := host.path(SYSTEM_CONFIGURATION)) else ""

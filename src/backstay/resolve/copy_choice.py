@@ -35,11 +35,13 @@ _WAIT_SECONDS = 60.0
 """The timeout for querying a repository, so that a hung network share does not block the others."""
 _PLAIN_WAIT_SECONDS = 15.0
 _ONE_RUN = timedelta(seconds=30)
-"""The maximum difference between the archive batch timestamps that one scheduled run writes to different repositories."""
+"""The tolerance for comparing timestamps across repositories. One scheduled run writes an archive batch to each
+repository, and their timestamps can differ by this much.
+"""
 _MOST_COMPARED = 32
 
 Snapshot = tuple[int, str]
-"""A backup's revision and digest, which, unlike its ID, are the same in every repository."""
+"""A backup's revision and digest. Unlike the backup ID, they are the same in every repository."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -79,7 +81,7 @@ class SavedCopy:
         return self.time > other.time
 
     def is_locked_beyond(self, other: SavedCopy) -> bool:
-        """Check whether this repository has a restore point that is newer than `other`'s but requires a private key."""
+        """Check whether this repository has newer data than `other` but a missing private key prevents it from being read."""
         if self.locked_until is None:
             return False
         known = other.time or other.locked_until
@@ -101,7 +103,7 @@ class CopyChoice:
 
     @property
     def others(self) -> list[SavedCopy]:
-        """The other repositories that may fill gaps in the best one.
+        """The other repositories that may contain data that is missing from the best one.
 
         Repositories with a higher revision are excluded because their latest data belongs to an abandoned revision
         history.
@@ -112,13 +114,15 @@ class CopyChoice:
 
     @property
     def locked_ahead(self) -> list[SavedCopy]:
-        """The other repositories that have a newer restore point that cannot be decrypted with the available keys."""
+        """The other repositories in which a newer restore point exists but cannot be decrypted with the available keys."""
         return [copy for copy in self.copies[1:] if copy.is_locked_beyond(self.best)]
 
     @property
     def is_doubtful(self) -> bool:
-        """Whether a newer restore point cannot be decrypted or is in a plain-file destination, or the default
-        repository could not be read.
+        """Whether the selected restore point may not be the newest.
+
+        This is the case if a newer one cannot be decrypted or is in a plain-file destination. It is also the case if
+        another repository was selected and the default repository could not be read.
         """
         stands_in = any(copy.problem and copy.name == self.default for copy in self.copies[1:])
         return bool(self.locked_ahead) or self.has_newer_file or stands_in

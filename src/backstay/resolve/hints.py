@@ -1,5 +1,5 @@
-"""Add hints to the errors raised when a repository cannot be opened, for example because of an unmounted disk, a
-mistyped path, a wrong key or another user's key.
+"""Add hints to the errors raised when a repository cannot be opened. Typical causes are an unmounted disk, a mistyped
+path, a wrong key and a key that belongs to another user.
 """
 
 import difflib
@@ -27,7 +27,9 @@ _STATE_BELOW_HOME = Path(".local") / "state" / "backstay"
 _MOST_ENTRIES = 200
 """The maximum number of entries to check in one directory when searching for a repository."""
 _MOST_FOLDERS = 10
-"""The limit on directories to check in a bucket, where each check costs a request."""
+"""The maximum number of top-level directories to search in a bucket, where each check costs a request. Including
+subdirectories, at most twice this number are checked.
+"""
 
 
 class TriedKeys(NamedTuple):

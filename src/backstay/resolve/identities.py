@@ -56,10 +56,10 @@ def unpacking_with(
 
 
 def _log_directory(source: Path, named: Path | None, environment: Mapping[str, str]) -> Path | None:
-    """Return the WAL directory: `named` if given, otherwise the `--wal-dir` of the local etcd whose data directory is
-    `source`.
+    """Return the WAL directory of `source`.
 
-    Return None if the WAL is inside `source` or if `source` is a file.
+    If `named` is given, it is returned unchanged. Otherwise, the result is the `--wal-dir` of the local etcd whose data
+    directory is `source`. It is None if there is no such etcd, the WAL is inside `source`, or `source` is a file.
     """
     if named is not None or not file_status.is_dir(source) or file_status.exists(source / "member" / "wal"):
         return named

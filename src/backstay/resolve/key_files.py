@@ -52,7 +52,9 @@ def read_key_file(name: str) -> bytes:
 
 
 def replace_standard_input(key: HeldKey) -> None:
-    """Make `-` refer to a key that the user pasted, or specified by file name, at a prompt."""
+    """Make `-` (standard input) refer to a key that the user supplied at a prompt, either by pasting it or by entering
+    a file name.
+    """
     _streams[sys.stdin] = key.text.encode()
     _prompted[sys.stdin] = str(key)
 

@@ -1,4 +1,6 @@
-"""Automatically find EncryptionConfigurations from this host's API server and from the backups in a repository."""
+"""Find the EncryptionConfigurations of this host's API server and of the backups in a repository, so that the user does
+not have to specify them.
+"""
 
 import threading
 from collections.abc import Iterator

@@ -27,7 +27,11 @@ _log = logging.getLogger(__name__)
 def with_configured_login(
     connection: ConnectionSettings, urls: Iterable[str], environment: Mapping[str, str], *, config: str = ""
 ) -> ConnectionSettings:
-    """Fill in the user and password from the cluster in backstay.toml that has one of `urls`, if the password is known."""
+    """Fill in the etcd user and password from the cluster in backstay.toml that has one of `urls`.
+
+    Return `connection` unchanged if it has a JWT token, if there is not exactly one matching cluster, or if the
+    password is unknown.
+    """
     if connection.auth_jwt_token:
         return connection
     try:

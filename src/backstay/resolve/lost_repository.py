@@ -1,7 +1,7 @@
 """Handle a configured location that previously contained a repository and is now empty.
 
-The share may merely be unmounted, so the advice covers that cause first. `init` is harmless in that case, because it
-rejects a location that is not empty or is under a configured mount point that is not mounted.
+The share may merely be unmounted, so the advice covers that cause first. Running `init` by mistake is harmless, because
+it rejects a location that is not empty, and also a location whose configured mount point is not mounted.
 
 `copy` refuses to populate the location from another of the cluster's repositories. The result would have the same
 repository ID as its source, so other hosts would treat the two as one repository that is repeatedly rolled back.
@@ -20,9 +20,11 @@ from backstay.repository.repository import Repository, open_repository
 
 
 def lost_repository(state: Path, configuration: Configuration, name: str, location: str) -> Repository | None:
-    """Open this host's cached description and trust documents for the repository that it last wrote to at `location`.
+    """Open the repository that this host last wrote to at `location`, using the host's cached copy of its description
+    and trust documents.
 
-    `location` has the format of `BlobStore.location`. Return None if this host has never stored a backup there.
+    `location` has the format of `BlobStore.location`. Return None if this host has never stored a backup there, or if
+    the cached copy cannot be read.
     """
     with suppress(OSError, errors.BackstayError):
         writers = _writers_at(state, [cluster.name for cluster in configuration.clusters_of(name)], location)

@@ -79,12 +79,13 @@ def host_for(
     saves: bool = False,
     only_examines: bool = False,
 ) -> LocalHost:
-    """Return the host for `doctor` and `recover`, which is a `ManualHost` if they target a manually started
-    single-member etcd.
+    """Return the host for `doctor` and `recover`. It is a `ManualHost` if they target a manually started single-member
+    etcd.
 
-    The etcd is selected by `data_dir`, then by `endpoints` or the endpoints in backstay.toml, and otherwise must be the
-    only one. Set `saves` to save its command line if the operator will be asked to stop it. If `only_examines` is set
-    and the installed etcd could also be the target, the installed etcd is used.
+    The etcd is selected by `data_dir` if that is given, and otherwise by `endpoints` or the endpoints in backstay.toml.
+    Without any of these, the host must have only one such etcd. Set `saves` to save its command line if the operator
+    will be asked to stop it. If `only_examines` is set and the installed etcd could also be the target, the installed
+    etcd is used.
 
     Raises `InstallationUnclear` if several instances match or if a different etcd was last backed up.
     """
@@ -141,7 +142,8 @@ class _Found:
 def _with_directory(found: _Found, data_dir: Path) -> list[ManualEtcd]:
     """Return the manually started etcd instances that match `--data-dir`.
 
-    Raises `InstallationUnclear` if none matches and the option cannot refer to any other etcd for this user.
+    If none matches, `InstallationUnclear` is raised when the option cannot mean another etcd: the user is not root, and
+    the host has manually started instances but no etcd installation.
     """
     fitting = [one for one in found.singles if one.data_directory == data_dir.resolve()]
     if found.known and not fitting and not found.has_installation and os.geteuid() != 0:
@@ -174,7 +176,12 @@ def _last_backed_up(
 
 
 def _at_address(found: _Found, last: LastBackedUp | None, urls: Sequence[str]) -> list[ManualEtcd]:
-    """Return the etcd instances at the address of the last backup, otherwise those at `urls`, otherwise all of them."""
+    """Return the manually started single-member instances that may be the target.
+
+    They are matched against the address of the last backup if it is known, and otherwise against `urls`. Without
+    either, all of them match. If no last backup is known and etcd is installed on this host, they are considered only
+    when a non-root user gives `urls`.
+    """
     if last is not None:
         return [one for one in found.singles if _listens_at(one.etcd, last.endpoints, found.host)]
     if found.has_installation and (os.geteuid() == 0 or not urls):
@@ -195,8 +202,10 @@ def _refuse_unknown_cluster(access: Access, cluster: str) -> None:
 
 
 def _save_if_running(found: _Found, chosen: ManualEtcd, last: LastBackedUp | None, file: str) -> None:
-    """Save the command line of `chosen` if it is running. If the last backup could not save a command line, also
-    associate `chosen` with the configuration `file`.
+    """Save the command line of `chosen` if it is running.
+
+    If no command line could be saved during the last backup, also record that `chosen` belongs to the configuration
+    `file`.
     """
     if not chosen.etcd.process:
         return
@@ -254,10 +263,10 @@ def refuse_member_of_several(host: Host, source: str) -> None:
 
 
 def refuse_unknown_start(host: Host, access: Access) -> None:
-    """Raise `NoEtcdFound` if a non-root user's backstay.toml specifies a local etcd whose command line and data
-    directory are unknown.
+    """Raise `NoEtcdFound` if backstay.toml specifies a local etcd but its command line and data directory are unknown.
 
-    Otherwise `recover` would assume a new control plane and ask for root privileges.
+    This applies only to non-root users. Without the error, `recover` would assume a new control plane and ask for root
+    privileges.
     """
     if isinstance(host, ManualHost) or os.geteuid() == 0:
         return
@@ -301,7 +310,7 @@ def _with_configurations(running: ManualEtcd, saved: Iterable[ManualEtcd], new: 
 
 
 def _of_configuration(fitting: Sequence[ManualEtcd], file: str) -> list[ManualEtcd]:
-    """Exclude etcd instances that belong to other configuration files.
+    """Exclude etcd instances that belong to other configuration files. Raises `InstallationUnclear` if none remain.
 
     The address does not identify an instance, because different instances may use etcd's default port at different
     times.
@@ -405,8 +414,8 @@ def _with_last_first(
 
 
 def _is_unused_since(since: float, discovery: EtcdHost, host: Host) -> bool:
-    """Check whether the etcd installations have been unused since the given time, such as a leftover unit from a
-    package.
+    """Check whether the installed etcd has been unused since the given time. For example, a package may have left
+    behind a unit that is never started.
 
     This relies on etcd writing to its database on every start.
     """

@@ -1,5 +1,5 @@
-"""Describe the shell in which an operator runs a command copied from an alert or the console, where the user and
-working directory may differ from ours.
+"""Describe the shell in which an operator runs a command copied from an alert or the console. That shell may have a
+different user and working directory than this process.
 """
 
 import os

@@ -57,8 +57,8 @@ class HistoryPart:
 
 
 class RecentHistory(Closing):
-    """The recent revision history of the etcd specified by `sources`. `present` reads from the cluster to which that
-    etcd must belong.
+    """The recent revision history of the running etcd that `sources` specifies. `present` reads objects from the
+    Kubernetes cluster and is used to check that the etcd belongs to that cluster.
 
     An unreachable etcd is not an error, because the backups can still be restored. `why_missing` then contains the
     reason.
@@ -111,8 +111,8 @@ class RecentHistory(Closing):
         """The connection options for the running etcd. Raises the same errors as `reach`."""
         sources = self._sources
         root = host_root(sources.access.environment)
-        # The user did not request this connection, so do not probe the local default address when working on another
-        # host's files.
+        # The user did not request this connection. If backstay is working on another host's files, the local default
+        # address is unlikely to be the right etcd, so do not probe it.
         probe = listens if root == Path("/") else lambda _: False
         return reach(sources.complete(sources.connection), root=root, listens=probe).options
 

@@ -137,8 +137,10 @@ class Access:
         )
 
     def for_recovery(self, root: Path) -> Access:
-        """Return a copy for recovering the host at `root`, including the `BACKSTAY_*` settings saved for its systemd
-        units, such as an identity.
+        """Return a copy for recovering the host at `root`.
+
+        It includes the `BACKSTAY_*` variables saved for the host's systemd units, such as an identity, but not the SFTP
+        variables.
         """
         access = replace(self, recovered_root=root)
         saved = with_saved_variables({}, access._variable_files())
@@ -457,8 +459,8 @@ def opened_repository(
 
 
 def explain_loss(problem: errors.BackstayError, location: str, store: BlobStore, access: Access) -> None:
-    """Add advice for recreating a destroyed repository to `problem` if `store` is empty although this host has stored
-    backups in it.
+    """Add advice on recreating a destroyed repository to `problem`. This applies if `store` is empty although this host
+    has stored backups in it.
     """
     if not isinstance(problem, errors.RepositoryMissing | errors.StorageAbsent):
         return
@@ -467,7 +469,9 @@ def explain_loss(problem: errors.BackstayError, location: str, store: BlobStore,
 
 
 def remembered_repository(location: str, store: BlobStore, access: Access) -> Repository | None:
-    """Return this host's cached documents for the configured repository in `store`, if it has written backups there."""
+    """Open the configured repository in `store` from this host's cached documents. Return None if this host has not
+    written backups there.
+    """
     configuration, name = access.find_configuration(), access.storage_name(location)
     if configuration is None or not name:
         return None

@@ -36,11 +36,11 @@ class Named:
 def look_up(
     text: str, config: str, environment: Mapping[str, str], directory: Path, *, accepts_plain: bool = False
 ) -> Named | None:
-    """Return the configured repository named `text`, or None if `text` is a location.
+    """Return the configured repository named `text`, or None if `text` is a location or there is no configuration file.
 
-    `config` is the value of `--config`, or empty. Raises `Usage` for an unknown name, or for a plain-file destination
-    unless `accepts_plain` is set. Also raises `ConfigurationInvalid`, or `ConfigurationNotFound` if `config` does not
-    exist.
+    `config` is the value of `--config`, or empty. Raises `Usage` if `text` is neither a configured name nor an existing
+    path, or if it names a plain-file destination and `accepts_plain` is not set. Also raises `ConfigurationInvalid`, or
+    `ConfigurationNotFound` if `config` does not exist.
     """
     if not text or "/" in text or text in (".", "..") or text.startswith("::"):
         return None
@@ -73,8 +73,10 @@ def look_up(
 
 
 def configuration_file(config: str, environment: Mapping[str, str], directory: Path) -> Path | None:
-    """Return the configuration file specified by `config` or `BACKSTAY_CONFIG`, or the first one in the default
-    locations. Raises `ConfigurationNotFound`.
+    """Return the configuration file specified by `config` or `BACKSTAY_CONFIG`. Raises `ConfigurationNotFound` if that
+    file does not exist.
+
+    If neither is set, return the first file found in the default locations, or None.
     """
     if config or environment.get("BACKSTAY_CONFIG"):
         return find(config, environment, directory)
@@ -153,6 +155,8 @@ def configured_cluster(named: Named | None, wanted: str) -> Cluster | None:
 def connection_to(cluster: Cluster, connection: ConnectionSettings) -> ConnectionSettings:
     """Return the connection settings for `cluster`, using the configuration for values that flags and environment
     variables do not set.
+
+    If the user specified an etcd explicitly, the configuration is not used.
     """
     if connection.names_etcd:
         return connection

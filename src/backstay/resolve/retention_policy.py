@@ -60,8 +60,8 @@ def max_key_loss_of(access: Access, cluster: str) -> float:
 def configured_policy(access: Access, cluster: str) -> ConfiguredPolicy | None:
     """Return the retention policy for `cluster` or, if it is empty, for the only cluster that uses the repository.
 
-    Return None if backstay.toml does not define that cluster. Raises `Usage` if `cluster` is empty and several clusters
-    use the repository.
+    Return None if backstay.toml has no such cluster for this repository. Raises `Usage` if `cluster` is empty and
+    several clusters use the repository.
     """
     named, clusters = access.named, _clusters(access, cluster)
     if named is None or not clusters:
@@ -101,8 +101,8 @@ def _clusters(access: Access, cluster: str) -> tuple[Cluster, ...]:
 def copied_points(
     repository: Repository, configured: ConfiguredPolicy, access: Access, reporter: Reporter
 ) -> Collection[str] | None:
-    """Return the IDs of the backups that `requires_copy` does not protect, because they exist in another repository or
-    are older than the tier's `keep` period.
+    """Return the IDs of the backups that may be deleted despite `requires_copy`. These backups either exist in another
+    repository or are older than the tier's `keep` period.
 
     Return None if the configuration does not require backups to exist in another repository.
     """

@@ -43,10 +43,11 @@ def merge_variables(given: Mapping[str, str], saved: Mapping[str, str]) -> dict[
 
 
 def without_saved_own(given: Mapping[str, str], saved: Mapping[str, str]) -> dict[str, str]:
-    """Remove from `given` the credentials and settings that are saved for one specific repository, if other
-    repositories use different credentials.
+    """Return `given` without the credentials and settings that have been saved for one specific repository.
 
-    The shell still has these variables after `config add`, and they would prevent access to the other repositories.
+    They are removed only if general credentials have also been saved for the other repositories. The shell still has
+    the specific variables after `config add`, and they would override the general ones and prevent access to those
+    repositories.
     """
     given = dict(given)
     for repository in {name.partition(OWN_VARIABLE)[2] for name in saved}:
@@ -92,10 +93,11 @@ def for_storage(variables: Mapping[str, str], repository: str) -> Mapping[str, s
 def with_saved_variables(
     environment: Mapping[str, str], files: Iterable[Path], *, is_configured: bool = True
 ) -> Mapping[str, str]:
-    """Return `environment` supplemented with the given environment files, of which earlier files take precedence.
+    """Return `environment`, supplemented with the variables in the given environment files. Earlier files take
+    precedence.
 
-    For storage that is not in backstay.toml, the shell's credentials are used even if they are saved for another
-    repository.
+    Set `is_configured` to False for storage that is not in backstay.toml. The shell's credentials are then used even if
+    they have been saved for another repository.
     """
     merge = merge_variables if is_configured else _merged
     for file in files:

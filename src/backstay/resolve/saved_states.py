@@ -1,5 +1,5 @@
-"""Check that the restore points recorded for deletions still exist, because any host may since have deleted or written
-off a backup.
+"""Check whether the restore points from just before recorded deletions still exist. Any host may have deleted a backup,
+or written it off as lost, since they were recorded.
 """
 
 from collections.abc import Collection, Sequence
@@ -22,7 +22,9 @@ _ANSWER_SECONDS = 10.0
 
 
 def naming_last_states(findings: Sequence[Finding], cluster: Cluster, access: Access) -> tuple[Finding, ...]:
-    """Return `findings` with the last restore point before each mass deletion that this host has recorded."""
+    """Return `findings`, adding the last restore point before the deletion to each finding about a mass deletion. This
+    requires a record of the deletion on this host.
+    """
     if not any(event.backup.is_deletion for event in find_events(findings)):
         return tuple(findings)
     deletions = read_log(access.state_directory, cluster.name).deletions
@@ -30,8 +32,8 @@ def naming_last_states(findings: Sequence[Finding], cluster: Cluster, access: Ac
 
 
 def still_saved(deletions: Sequence[Deletion], cluster: Cluster, access: Access) -> list[Deletion]:
-    """Return `deletions` without the restore points that no longer exist. Restore points in unreachable destinations
-    are kept because they may still exist.
+    """Return `deletions`, removing their references to restore points that no longer exist. References to unreachable
+    destinations are kept because those restore points may still exist.
     """
     shown = (one for one in deletions if (one.was_backed_up or one.massive_at) and not one.is_back)
     states = {state for deletion in shown for state in deletion.saved_states}

@@ -32,11 +32,11 @@ def reaches(location: str, access: Access) -> bool:
 
 
 def access_to_side(access: Access, side: str, location: str, other: str) -> Access:
-    """Return the `Access` for the source or target of a copy operation, whose `other` side may need different
+    """Return the `Access` for the source or target of a copy operation. The `other` side may need different
     credentials.
 
-    If only this side is in backstay.toml, the shell's credentials are assumed to be for the other side, and this side
-    uses its saved credentials.
+    If only this side is in backstay.toml, the shell's credentials are assumed to be for the other side. This side then
+    uses its saved credentials, provided that they work.
     """
     suffixes = (own_variable("", SOURCE), own_variable("", TARGET))
     has_own = bool(own_variables(access.environment, side))
@@ -55,10 +55,10 @@ def access_to_side(access: Access, side: str, location: str, other: str) -> Acce
 
 
 def with_own_credentials(access: Access, name: str, location: str, saved: Mapping[str, str]) -> Access:
-    """Return `access` with the shell's credentials restricted to the repository `name` if the `saved` credentials
-    cannot access it.
+    """Return the `Access` to use for the new repository `name`.
 
-    The configuration in `access` must define `name` at `location`.
+    If the `saved` credentials cannot access that repository, the shell's credentials are turned into per-repository
+    variables so that they apply only to it. The configuration in `access` must define `name` at `location`.
     """
     scheme = parse_location(location).scheme
     given = general_variables(scheme, access.environment)

@@ -13,7 +13,8 @@ Retype = Callable[[str], str]
 
 
 def require_zone(text: str, now: datetime, retype: Retype) -> None:
-    """Raise `Usage` for a time of day that has no time zone on a non-UTC host, or that is still in the future today.
+    """Raise `Usage` if a time of day has no time zone and this host does not use UTC, or if it refers to a time later
+    today.
 
     Other values, including tags and invalid times, are accepted because the caller handles them.
     """

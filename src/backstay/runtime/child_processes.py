@@ -29,7 +29,8 @@ _CLEANUP = (sys.executable, "-I", "-S", str(Path(__file__).with_name("child_clea
 
 
 def environment_for(*names: str, environment: Mapping[str, str] | None = None) -> dict[str, str]:
-    """Return a minimal environment plus the variables in `names`, excluding passwords, keys and backstay settings.
+    """Return a minimal environment for a child process, plus the variables in `names`. Passwords, keys and backstay
+    settings are not passed on unless they are listed in `names`.
 
     A name that ends in `*` matches every variable with that prefix. `environment` defaults to `os.environ`.
     """
@@ -70,8 +71,8 @@ def open_process(pid: int) -> int:
     """Return a pidfd for the process, which the caller must close. Raises `ProcessLookupError` if the process does not
     exist.
 
-    The conda-forge and uv builds of Python do not provide `os.pidfd_open` because they are compiled against an old
-    glibc.
+    If `os.pidfd_open` is missing, the system call is made directly. The conda-forge and uv builds of Python lack that
+    function because they are compiled against an old glibc.
     """
     if hasattr(os, "pidfd_open"):
         return os.pidfd_open(pid)

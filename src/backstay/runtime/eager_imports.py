@@ -28,7 +28,9 @@ loads its configuration.
 
 
 def resolve_lazy_imports(package: str = "backstay") -> None:
-    """Import every module in `package` that a loaded module imports lazily, directly or through other modules."""
+    """Import the modules in `package` that loaded modules import lazily, directly or through other modules. Modules
+    listed in `_LOADED_WHEN_CONFIGURED` are skipped.
+    """
     seen: set[str] = set()
     while pending := sorted(sys.lazy_modules - seen):
         seen.update(pending)

@@ -32,8 +32,8 @@ _LARGEST_BYTES = 1 << 20
 
 
 class ConfigurationFile(NamedTuple):
-    """A KubeletConfiguration file in YAML or JSON. A drop-in is merged into existing mappings, whereas other files
-    replace them.
+    """A KubeletConfiguration file in YAML or JSON. If a setting is a mapping, a drop-in file adds to its earlier value,
+    whereas other files replace it.
     """
 
     content: bytes

@@ -1,10 +1,10 @@
 """Default paths and addresses for this machine, used unless an option, setting or environment variable overrides them.
 
-`BACKSTAY_SANDBOX=DIRECTORY` replaces all of these defaults so that tests, the demo and the labs never touch a real
+`BACKSTAY_SANDBOX=DIRECTORY` replaces these defaults so that tests, the demo and the labs never touch a real
 installation. In a sandbox, every user uses root's paths under that directory, and there is no default endpoint.
 
-`BACKSTAY_HOST_ROOT` relocates only the host on which etcd is installed. A container that mounts its host at /host keeps
-its own configuration and state.
+`BACKSTAY_HOST_ROOT` only changes where backstay looks for the host's etcd installation. A container that mounts its
+host at /host therefore keeps its own configuration and state.
 """
 
 import os
@@ -38,7 +38,7 @@ def system_configuration() -> Path:
 
 
 def personal_configuration(environment: Mapping[str, str]) -> Path | None:
-    """Return the path of the current user's backstay.toml, or None if there is no home directory."""
+    """Return the path of the current user's backstay.toml, or None in a sandbox or if there is no home directory."""
     if sandbox():
         return None
     for base in (Path(environment.get("XDG_CONFIG_HOME", "")), Path(environment.get("HOME", ""), ".config")):

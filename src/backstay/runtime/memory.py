@@ -21,11 +21,11 @@ def raise_oom_score() -> None:
 
 
 def create_in_memory(name: str) -> int:
-    """Create an anonymous in-memory file and return its descriptor. Raises `OSError`, including on systems other than
-    Linux.
+    """Create an anonymous in-memory file and return its descriptor. Raises `OSError` on failure, including on systems
+    other than Linux.
 
-    The conda-forge and older uv builds of Python do not provide `os.memfd_create` because they are compiled against an
-    old glibc.
+    If `os.memfd_create` is missing, the C library is called directly. The conda-forge and older uv builds of Python
+    lack that function because they are compiled against an old glibc.
     """
     if hasattr(os, "memfd_create"):
         return os.memfd_create(name)

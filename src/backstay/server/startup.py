@@ -227,7 +227,9 @@ def _running_options(settings: ServerSettings, addresses: Addresses) -> RunningO
 
 
 def _advertised(settings: ServerSettings, addresses: Addresses) -> tuple[str, ...]:
-    """Return the client URLs to advertise, replacing port 0 with the port chosen by the operating system."""
+    """Return the client URLs to advertise. If exactly one listen URL has port 0, an advertised port 0 is replaced with
+    the port that the operating system chose for it.
+    """
     chosen = {
         url.text: listener.port
         for url, listener in zip(settings.listen_client_urls, addresses.listeners, strict=False)

@@ -151,7 +151,7 @@ class SnapshotFile:
 
 
 class ReadBack(Closing):
-    """A background reader that verifies that a file contains the pages that were built. The file must stay open until
+    """A background reader that compares a written file with the pages that were built. The file must stay open until
     `close` is called.
 
     The meta pages are supplied as `first` instead of being read, so the caller may overwrite them and append pages

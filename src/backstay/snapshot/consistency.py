@@ -146,7 +146,10 @@ def check_applied_index(inspection: Inspection) -> Iterator[Finding]:
 
 
 def check_reachability(inspection: Inspection) -> Iterator[Finding]:
-    """Check that most of the file is in use, and that the file was not copied while etcd was writing to it."""
+    """Check a file that has no SHA-256 trailer for signs that it was copied while etcd was writing to it.
+
+    The signs are certain kinds of corruption and, outside a data directory, a very small proportion of reachable pages.
+    """
     reachable, total = inspection.reachable_pages, inspection.page_count
     if inspection.trailer not in (Trailer.MISSING, Trailer.NOT_DUE):
         return  # A streamed snapshot cannot be a torn copy, even if few of its pages are in use.
@@ -184,7 +187,7 @@ def check_carried(inspection: Inspection) -> Iterator[Finding]:
         yield VALUES_SEALED.at(
             "bucket meta", f"the values are encrypted with these keys: {', '.join(inspection.contents.sealed_with)}"
         )
-    # Otherwise, the database has been written to since the salvage.
+    # Report the salvage only if nothing has been written to the database since.
     if inspection.contents.salvaged_at == inspection.current_revision:
         yield SALVAGED.at(
             "bucket meta", f"salvaged from a corrupt file; latest revision: {inspection.contents.salvaged_at}"

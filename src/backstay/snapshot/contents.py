@@ -26,7 +26,9 @@ _VERSION = re.compile(rb"\d+\.\d+\.\d+", re.ASCII)
 
 @dataclass(slots=True)
 class Contents:
-    """The decoded contents of all buckets except `key`. A field is None if its entry is missing or cannot be decoded."""
+    """The decoded contents of all buckets except `key`. A field keeps its default value if its entry is missing or
+    cannot be decoded.
+    """
 
     consistent_index: int | None = None
     term: int | None = None

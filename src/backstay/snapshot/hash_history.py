@@ -71,11 +71,11 @@ class HashHistory:
         return last is None or revision > last.revision
 
     def with_stored_hashes(self, agreement: Agreement, now: float, cluster_revision: int) -> HashHistory:
-        """Return a copy that records a comparison of stored compaction hashes, made while the cluster was at
-        `cluster_revision`.
+        """Return a copy that records a comparison of the hashes that the members stored at a compaction.
+        `cluster_revision` is the cluster's revision at the time of the comparison.
 
-        Compaction may have stopped or may lag by days. Matching hashes therefore postpone the next full hash only if
-        they cover the revision that the cluster had reached at the previous comparison.
+        Compaction may have stopped or may lag by days, so these hashes can be old. A match therefore postpones the next
+        full hash only if it covers the revision that the cluster had reached at the previous comparison.
         """
         same = frozenset(member for member in agreement.same if self.is_new(member, agreement.revision))
         members = dict(self.with_fresh_hashes(agreement._replace(same=same), now).members)

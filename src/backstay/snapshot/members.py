@@ -8,7 +8,9 @@ from backstay.text.values import MemberId
 
 
 def members_of(store: OpenedStore) -> tuple[Member, ...]:
-    """Return the cluster members recorded in `store`. Raises `FormatError` if the database is corrupt."""
+    """Return the cluster members recorded in `store`, skipping entries that cannot be decoded. Raises `FormatError` if
+    the `members` bucket itself cannot be read.
+    """
     contents = Contents()
     for key, value in store.bucket_items(schema.MEMBERS):
         contents.take(schema.MEMBERS, key, value)

@@ -30,9 +30,10 @@ _RELEASE_BYTES = 16 << 30
 def read(
     store: OpenedStore, rule: HashRule | None, progress: Progress, *, with_hash: bool, classifies: bool = False
 ) -> Inspection | None:
-    """Inspect the database of `store` and then its WAL, computing HashKV using `rule`.
+    """Inspect the database of `store` and then its WAL, or return None if they contain anything unexpected.
 
-    If `classifies` is true, each record is also hashed for use in a backup.
+    If `rule` is given, HashKV is computed using that rule. If `classifies` is also true, each record is hashed for use
+    in a backup.
     """
     database, compact = store.database, readable_compact_revision(store)
     check = StructureCheck(database)
@@ -82,7 +83,9 @@ def read(
 
 
 def classified(store: OpenedStore) -> Classification | None:
-    """Determine which records of `store` a backup retains, and compute their digests."""
+    """Determine which records of `store` a backup retains, and compute their digests. Return None if the database
+    contains anything unexpected.
+    """
     progress, compact = SilentProgress(), store.compact_revision
     kernel = _surveyed(store, compact, Revision(mvcc.MAX_REVISION), progress, with_hash=False)
     if kernel is None:
@@ -99,7 +102,9 @@ def _classification(kernel: native.extension.StorePass) -> Classification | None
 
 
 def hash_kv(store: OpenedStore, at: Revision, compact_revision: Revision, rule: HashRule) -> HashKV | None:
-    """Compute the HashKV of `store` at revision `at`, as if it had been compacted at `compact_revision`."""
+    """Compute the HashKV of `store` at revision `at`, as if it had been compacted at `compact_revision`. Return None if
+    the database contains anything unexpected.
+    """
     progress = SilentProgress()
     kernel = _surveyed(store, compact_revision, at, progress, with_hash=True)
     return _hashed(kernel, store.database, at, compact_revision, rule, progress) if kernel is not None else None

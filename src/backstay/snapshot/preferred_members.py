@@ -12,8 +12,8 @@ lazy from backstay.runtime.clock import SystemClock
 
 
 def with_majority_first(options: ConnectionOptions, state: Path | None) -> ConnectionOptions:
-    """Return `options` with the endpoints reordered so that members known to have diverged come last. This usually does
-    not require a request.
+    """Return `options` with the endpoints reordered so that members known to have diverged come last. etcd is contacted
+    only if this host has recorded a divergence.
 
     The change archive continues from a backup, so it must read from a member whose data matches that backup.
     """

@@ -1,4 +1,5 @@
-"""Determines which keys of a running etcd a user is permitted to read, and which keys cannot be returned.
+"""Determines which keys of a running etcd a user is permitted to read, and reports keys that a listing omits, such as
+v2 API keys.
 
 etcd rejects a request for all keys if the user can read only some of them. However, every user can list their own roles
 and the permissions of those roles.

@@ -55,8 +55,9 @@ def records(
     """Yield the key-value records in the range from revision `since` to `revision`, in order. Sub-revisions are
     numbered from 0 because etcd does not return them.
 
-    Keys skipped by `seek` may be omitted. Raises `RevisionCompacted` if the history is compacted while it is being
-    read.
+    If `since` is at or below the compact revision, all records that survived the compaction come first, including those
+    older than `since`. Keys skipped by `seek` may be omitted. Raises `RevisionCompacted` if the history is compacted
+    while it is being read.
     """
     first = Revision(1) if compact_revision == NO_COMPACTION else Revision(compact_revision + 1)
     if compact_revision != NO_COMPACTION and since <= compact_revision:

@@ -15,7 +15,9 @@ class DeletedKey(NamedTuple):
 
 
 def deleted_keys(source: Source, selection: Selection, at: Revision = NEWEST) -> list[DeletedKey]:
-    """Return the selected keys that had been deleted and not recreated as of revision `at`, sorted by key."""
+    """Return the selected keys that had been deleted and not recreated as of revision `at`, sorted by key. A key is not
+    included if its tombstone has been compacted.
+    """
     found: dict[bytes, Revision] = {}
     last = at or source.revision
     for revision, item in source.records(selection):

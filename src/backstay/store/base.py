@@ -172,8 +172,8 @@ class Base:
         read_natively: Callable[[Sequence[int]], tuple[list[Read], int]],
         read_page: Callable[[Page], list[Read]],
     ) -> Iterator[list[Read]]:
-        """Read the leaf pages from `position` onwards. The native extension handles regular pages and returns the
-        number it has read; other pages are read in Python.
+        """Read the leaf pages from `position` onwards. The native extension reads regular pages and reports how many it
+        has read. All other pages are read in Python.
         """
         if self._records is None or self._lookup is None:
             return

@@ -14,8 +14,8 @@ NEXT_STEP_IF_FOREIGN = (
 )
 
 _MANY_WRITES = 16
-"""The number of WAL writes missing from the database that indicates a mismatch. Fewer could be explained by later
-changes to leases or users.
+"""The mismatch threshold. If at least this many WAL writes are missing from the database, later changes to leases or
+users can no longer explain the difference.
 """
 
 

@@ -48,8 +48,8 @@ def load_into(state: StoreState, interest: Interest | None = None) -> None:
 
 
 def _of_interest(heads: Iterable[PackedHead], interest: Interest, state: StoreState) -> Iterator[PackedHead]:
-    """Yield the records whose key is selected by `interest` or attached to one of its leases, and the records that
-    detach such a key from its lease.
+    """Yield the records that `interest` needs. These are the records of the keys that it selects, the records that
+    attach a key to one of its leases, and all later records of a key while it is attached to a lease.
 
     Leases are attached here instead of by the caller, because the same batch may contain a later record for the same
     key.

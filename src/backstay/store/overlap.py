@@ -67,15 +67,17 @@ class Overlap:
     not rejected.
     """
     is_excused: bool = False
-    """Whether the database and the WAL match only on the assumption that a write was rejected under earlier access
-    rules that are no longer known.
+    """Whether the match depends on an unverifiable assumption: that a write was rejected under access rules that have
+    since changed.
     """
     missing: int = 0
     """The number of puts below the compact revision that have no record in the database, although they were probably
     not rejected.
     """
     confirmed: int = 0
-    """The number of revisions containing a value that were found in both the database and the WAL."""
+    """The number of revisions that were found in both the database and the WAL. Revisions that contain only deletions
+    are not counted.
+    """
     confirmed_after: int = 0
     """The revision after which every revision of the database has been matched to the WAL."""
     lowest_start: int = 0
@@ -429,8 +431,8 @@ class _History:
 
 
 def _may_have_written(write: _Write, left: list[_Change]) -> bool:
-    """Check whether `write` could have produced a revision of which the records in `left` survived compaction. All puts
-    at the compact revision survive.
+    """Check whether `write` could have produced the compact revision. `left` contains the records of that revision that
+    survived compaction, which include all of its puts.
     """
     if not left:
         return bool(write.deletions or write.revoked_lease)
@@ -518,7 +520,9 @@ class _Survivors:
         return True
 
     def check_others(self) -> None:
-        """Check that every record that is definitely newer than the oldest WAL entry corresponds to a write in the WAL.
+        """Check that the WAL contains a write for every record that survived compaction and is definitely newer than
+        the oldest WAL entry.
+
         Call this after the oldest entry has been processed.
         """
         for key in self._state.keys(KeyRange(b"", None)):

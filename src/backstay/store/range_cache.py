@@ -5,8 +5,8 @@ response are read again.
     second request     served normally; the encoded rows are cached with their keys and sizes
     later requests     only the rows of keys that have changed are re-encoded
 
-Only responses that cover their entire range are cached. The engine uses this cache for all paginated range requests at
-the latest revision.
+Only responses that cover their entire range are cached. The engine uses this cache for paginated range requests at the
+latest revision, except keys-only requests.
 """
 
 from bisect import bisect_left
@@ -23,9 +23,11 @@ from backstay.text.values import Revision
 KEPT_BYTES = 32 << 20
 """The total size of the cache in bytes. A single response can use at most one eighth of it."""
 _REMEMBERED = 1_000
-"""The maximum number of ranges to track that have been requested only once."""
+"""The maximum number of uncached ranges to remember after their first request."""
 _CHEAP_CHANGES = 100
-"""The number of new records that are always worth scanning to update a cached response, even if the response is short."""
+"""The minimum number of new records to scan when updating a cached response. Scanning this many is cheap even if the
+response is short.
+"""
 
 _KEY_BYTES = 120
 """The estimated memory overhead in bytes of storing a row's key and size in the cache."""

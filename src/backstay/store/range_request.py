@@ -133,7 +133,9 @@ def most_keys(state: StoreState, request: requests.Range) -> int:
 
 
 def keys_to_count(state: StoreState, request: requests.Range) -> int:
-    """Return the number of keys that must be scanned to compute the response's count, which is usually 0."""
+    """Return the number of keys that must be scanned to compute the response's count. Usually no scan is needed, and
+    the result is 0.
+    """
     if request.revision <= 0 or not request.range_end:
         return 0
     return state.index.keys_to_count(*key_range(request.key, request.range_end), Revision(request.revision))

@@ -350,8 +350,8 @@ class StoreState:
         return sorted(whole.items())
 
     def frozen_buckets(self, names: Iterable[bytes]) -> Callable[[], dict[bytes, list[tuple[bytes, bytes]]]]:
-        """Capture the current contents of the named buckets and return a function that provides them and can be called
-        from any thread.
+        """Capture the current contents of the named buckets, and return a function that provides them. The function can
+        be called from any thread.
 
         Encoding the leases is deferred to the returned function because there may be many of them. All other elements
         are encoded immediately.

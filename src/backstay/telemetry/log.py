@@ -86,8 +86,8 @@ def log_result(
 
 
 def describe_failure(problem: BaseException) -> str:
-    """Describe an exception for the log. The message of an unexpected exception is omitted because it may contain an
-    etcd value.
+    """Describe an exception for the log. The message is included only for `OSError` and backstay's expected errors,
+    because other messages may contain an etcd value.
     """
     if isinstance(problem, Unexpected):
         return f"unexpected {type(problem.__cause__ or problem).__name__}"

@@ -41,7 +41,9 @@ _secrets: set[str] = set()
 
 
 def register_secret(*secrets: str | None) -> None:
-    """Redact the given strings from all future log output. Call this wherever a password, token or key is read."""
+    """Redact the given strings from all future log output, except strings shorter than `_SHORTEST_SECRET`. Call this
+    wherever a password, token or key is read.
+    """
     for secret in secrets:
         if secret and len(secret) >= _SHORTEST_SECRET:
             _secrets.add(secret)

@@ -127,7 +127,7 @@ class ChildServing:
         return "\n".join(self._log.read_text(errors="replace").splitlines()[-_LAST_LINES:])
 
     def wait(self) -> int:
-        """Wait for the process to exit and return its exit status."""
+        """Wait up to `STOP_SECONDS` for the process to exit, and return its exit status."""
         if self._process is None:
             raise ValueError("the embedded server is not running")
         return self._process.wait(STOP_SECONDS)

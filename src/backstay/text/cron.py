@@ -119,10 +119,10 @@ def _with_sunday_as_zero(field: str) -> str:
 
 
 def interval_of(text: str) -> str:
-    """Return the most common interval between scheduled runs, such as `1d` for `0 2 * * *`, or an empty string if
-    `text` is not a valid schedule.
+    """Return the most common interval between scheduled runs, such as `1d` for `0 2 * * *`, or an empty string if the
+    interval cannot be determined.
 
-    `text` can use cron or systemd timer syntax.
+    `text` can be a cron schedule or a simple systemd timer expression, such as `daily` or `*-*-* 02:00`.
     """
     plain = text.strip()
     if is_time_of_day(plain):

@@ -8,8 +8,9 @@ _POWERS = ("", "K", "M", "G", "T", "P")
 
 
 def read_size(text: str) -> int:
-    """Parse a size and return it in bytes. `K`, `M` and `G` are powers of 1000, and `Ki`, `Mi` and `Gi` are powers of
-    1024. Raises `ValueError` if `text` is invalid.
+    """Parse a size and return it in bytes. Raises `ValueError` if `text` is invalid.
+
+    `K`, `M` and `G` are powers of 1000, and `Ki`, `Mi` and `Gi` are powers of 1024.
     """
     if re.fullmatch(r"\d+m", text.strip(), re.ASCII):  # In Kubernetes, the suffix `m` means thousandths.
         raise ValueError(f"{text!r} means thousandths of a byte; use {text.strip()[:-1]}Mi")

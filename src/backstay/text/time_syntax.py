@@ -91,7 +91,7 @@ class Span(NamedTuple):
 
 def read_time(text: str) -> Span | None:
     """Parse an absolute time. Return None if `text` is not in a recognised format. Raises `ValueError` if the date or
-    time does not exist.
+    time does not exist or is ambiguous.
     """
     if _MAIL.fullmatch(text):
         has_seconds = text.count(":") == 2

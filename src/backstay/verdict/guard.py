@@ -15,8 +15,8 @@ from backstay.verdict.writes import has_open_break, lacks_writes
 def members_to_confirm(state: ClusterState, replaced: Iterable[MemberState], kept: Members = ()) -> Members:
     """Return the members whose data must not be replaced unless the operator confirms by typing a member's name.
 
-    These are the `replaced` members that are serving requests or that have acknowledged writes which the `kept` members
-    are missing.
+    A member in `replaced` is included if it is serving requests, unless it is known to have lost all of its keys. It is
+    also included if it has acknowledged writes that the `kept` members are missing.
     """
     return tuple(
         member

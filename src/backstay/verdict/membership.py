@@ -39,7 +39,7 @@ def serve_together(one: MemberState, other: MemberState) -> bool:
 
 
 def serving_without(member: MemberState, members: Iterable[MemberState]) -> Members:
-    """Return the members that are serving requests in a cluster in which `member` is not serving."""
+    """Return the other members that are serving requests, excluding those that serve in the same cluster as `member`."""
     others = (other for other in members if other is not member and other.serves)
     return tuple(other for other in others if not (member.serves and serve_together(member, other)))
 

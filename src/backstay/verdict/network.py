@@ -17,7 +17,8 @@ def cut_off_members(state: ClusterState, groups: list[Members]) -> Members:
     are currently serving.
 
     A member is included only if restoring connectivity would produce a single working cluster: either a serving
-    majority lists it, or it forms a majority with other disconnected members.
+    majority lists it, or it forms a majority with other disconnected members. If there are no such members, return the
+    serving members that cannot reach each other instead.
     """
     waiting = [member for member in state.members if not member.serves and _runs_with_valid_data(state, member)]
     if not groups:
@@ -33,8 +34,8 @@ def cut_off_members(state: ClusterState, groups: list[Members]) -> Members:
 
 
 def _with_list(member: MemberState, observer: MemberState) -> MemberState:
-    """If a member responds but does not return its member list, assume that it is the member that `observer` lists at
-    the same address.
+    """Return `member` with the cluster ID and member list of `observer` if it responds but withholds its own list. It
+    is then assumed to be the member that `observer` lists at the same address.
 
     With authentication enabled, etcd returns the member list only after a login, which requires quorum. An unknown
     member list must not trigger a recovery.

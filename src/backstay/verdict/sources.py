@@ -1,5 +1,5 @@
-"""Selects the recovery sources, across all hosts, whose data is not contained in another source. The basic rule is in
-`history.heads`, and this module adds information from Raft.
+"""Selects the best recovery sources across all hosts, by discarding every source whose data another source already
+contains. The basic rule is in `history.heads`, and this module adds information from Raft.
 """
 
 from bisect import bisect_right
@@ -116,7 +116,11 @@ def _may_add_to(unread: Source, best: Source, state: ClusterState) -> bool:
 
 
 def _preference(source: Source) -> tuple[bool, bool, EntryId]:
-    """Return the sort key that ranks sources with identical data. A member's own WAL ranks above any backup."""
+    """Return the sort key that ranks sources with identical data.
+
+    Sources without problems are preferred, and then complete sources. If both criteria are tied, a member's own data
+    ranks above a backup, and a longer WAL ranks above a shorter one.
+    """
     last = source.log.last if source.is_own and source.log else EntryId(-1, -1)
     return not source.problem, source.is_complete, last
 

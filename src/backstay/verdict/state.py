@@ -264,7 +264,9 @@ class ClusterState:
         return next(member for member in self.members if member.host == host)
 
     def data_of(self, *members: MemberState) -> Source | None:
-        """Return the source that holds the current data of the first of `members` whose data is readable, or None."""
+        """Return the source for a member's current data, trying each of `members` in order. Return None if none of them
+        has readable data.
+        """
         found = (source for member in members for source in self.sources if source.host == member.host)
         return next((source for source in found if source.is_own and source.state is not None), None)
 

@@ -171,8 +171,8 @@ def _take_best_source(state: ClusterState, request: Request, conflict: Conflict,
 
 
 def _with_differing_members(state: ClusterState, best: list[Source]) -> list[Source]:
-    """Return the sources to choose from: `best`, plus the data of each other group of members that diverges within a
-    running cluster.
+    """Return the sources to choose from. These are `best` and, if the members of a running cluster have diverged, the
+    data of each remaining group of members, unless it is empty.
 
     Members can serve different data at the same revision, for example after a memory fault, and the revision does not
     indicate which is correct.
@@ -206,8 +206,8 @@ def _without_backups(state: ClusterState, conflict: Conflict, members: Members, 
 def _take(state: ClusterState, request: Request, source: Source) -> Verdict:
     """Return the smallest change that gives all members the data in `source`.
 
-    If a cluster is already serving that data, the other members join it. Otherwise a new cluster is bootstrapped from
-    the source.
+    If a cluster is already serving that data and can accept new members, the other members join it. Otherwise a new
+    cluster is bootstrapped from the source.
     """
     group, founder = _group_serving(state, source), state.member_on(source.host)
     if group is not None:

@@ -56,8 +56,8 @@ class Choose:
 
 @dataclass(frozen=True, slots=True)
 class Join:
-    """The `kept` members continue serving, the `joining` members rejoin and replicate their data, and the `gone`
-    members are removed from the cluster.
+    """The `kept` members continue serving. The `joining` members rejoin the cluster and receive a copy of its data, and
+    the `gone` members are removed.
     """
 
     kept: Members

@@ -1,5 +1,5 @@
-"""Detects acknowledged writes that are missing elsewhere, by comparing a serving cluster with other members and
-backups, and a recovery source with other members.
+"""Detects acknowledged writes that would be lost. A serving cluster is compared with the other members and with the
+backups, and a recovery source is compared with the other members.
 
 Raft compares logs by their last entry, which is valid within a single history. However, a wiped member starts a new log
 under its old ID, so logs are only compared if there is no evidence that they belong to different histories.
@@ -55,7 +55,8 @@ def serving_rival(state: ClusterState, member: MemberState) -> MemberState | Non
     """Return a member of the largest cluster that is serving without `member`, because the operator may prefer that
     cluster's data.
 
-    Return None if the only candidates are hosts that have lost their data and started single-member clusters.
+    Return None if there is no such cluster, or if all candidates are hosts that have lost their data and started
+    single-member clusters.
     """
     others = serving_without(member, state.members)
     if all(other.open_break and len(other.lists) == 1 for other in others):
@@ -179,12 +180,11 @@ def newest_log(members: Iterable[MemberState]) -> MemberState | None:
 
 
 def newer_member(state: ClusterState, source: Source, *, is_named: bool) -> MemberState | None:
-    """Return a member that has later writes than `source`, or None if there is no such member or the operator has
-    deliberately requested older data.
+    """Return a member that has later writes than `source`, or None if there is no such member.
 
-    Specifying a snapshot or a time is a request for older data, and if all sources have been read, the plan already
-    shows what would be lost. An operator who specifies a member's data directory expects the latest data, so a
-    directory is always compared with the other members' WALs.
+    If all sources have been read, the check is normally skipped: the plan already shows what would be lost, and an
+    operator who specifies a snapshot or a time is asking for older data. An operator who specifies a member's data
+    directory expects the latest data, so that directory is always compared with the other members' WALs.
     """
     if state.has_all_sources and not (is_named and source.log is not None):
         return None
@@ -222,7 +222,9 @@ def _newest_usable_log(members: Iterable[MemberState]) -> MemberState | None:
 
 
 def has_log_of(member: MemberState, other: MemberState) -> bool:
-    """Check whether `member` is not known to be corrupt and has every WAL entry that `other` has."""
+    """Check whether `member` has every WAL entry that `other` has. Return False if the data of `member` is known to be
+    corrupt or missing.
+    """
     is_intact = member.data in (Data.WHOLE, Data.UNKNOWN) and member.cluster_id == other.cluster_id
     return is_intact and member.log.last >= other.log.last
 
@@ -234,7 +236,9 @@ def is_best_source(founder: MemberState, members: Members) -> bool:
 
 
 def with_other_history(state: ClusterState, source: Source) -> Members:
-    """Return the members whose data contradicts the WAL in `source`."""
+    """Return the other examined members whose data contradicts `source`. Wiped members and members from before an
+    earlier recovery are ignored.
+    """
     return tuple(member for member in _compared_with(state, source) if _has_other_history(member, source))
 
 

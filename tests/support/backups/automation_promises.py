@@ -87,16 +87,16 @@ class _Watch:
             assert life.metric("copies_missing") == 0
 
     def _behind(self, name: str) -> bool | None:
-        """Check whether a repository's actual contents are at least one backup interval behind another repository.
-        Return `None` if the result is ambiguous.
+        """Check whether the latest backup in repository `name` is at least one backup interval older than the latest
+        backup in any repository. Return `None` if it has no backups or the result is ambiguous.
         """
         newest = {each: copy.points[-1].true for each, copy in self._life.copies.items() if copy.points}
         if name not in newest:
             return None
         lag = max(newest.values()) - newest[name]
         interval = self._life.promise.interval.total_seconds()
-        # A lag close to one interval is ambiguous because it depends on the run's duration, and a repository that
-        # responded late may hold a backup that was not counted.
+        # A lag of about one interval is ambiguous. It depends on how long the backup took, and a repository that timed
+        # out may contain a backup that the agent has not counted.
         return None if 0.9 * interval < lag < interval + 120 else lag >= interval
 
 
@@ -127,7 +127,7 @@ def check_rpo(simulation: Simulation, end: float) -> None:
 
 
 def _blocking(outages: Sequence[Outage]) -> list[Outage]:
-    """Return the outages that prevent backups to all repositories. The failure of a single repository does not qualify."""
+    """Return the outages during which no repository can receive a backup. An outage of a single repository is not included."""
     return [each for each in outages if each.what in (SOURCE, RUNNER)]
 
 

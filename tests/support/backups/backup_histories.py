@@ -33,9 +33,10 @@ class Answers:
 
     ranges: Mapping[int, tuple[KeyValue, ...]]
     hash_kv: int | None
-    """The HashKV at the latest revision, or `None` if that is the compact revision. In that case, etcd 3.4 does not
-    return a hash, and later releases return the hash computed during compaction, which is based on the previous compact
-    revision.
+    """The HashKV at the latest revision, or `None` if that revision is also the compact revision.
+
+    In that case etcd 3.4 does not return a hash. Later releases return the hash that was computed during compaction,
+    which is based on the previous compact revision.
     """
     leases: Mapping[int, int]
     users: Mapping[str, tuple[str, ...]]

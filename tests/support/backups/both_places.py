@@ -30,8 +30,8 @@ BREAK, NOT_BACK, UNCOMPARED = "history-break", "keys-not-back", "backup-uncompar
 
 
 class Seen(NamedTuple):
-    """The data loss finding codes reported for one destination, and the night numbers of the backups that have a
-    retention hold there.
+    """The state of one destination: the codes of its findings about data loss, and the nights whose backups are under a
+    retention hold.
     """
 
     findings: set[str]
@@ -94,8 +94,8 @@ class BothPlaces:
         self.etcd.start()
 
     def recover(self, disk: str) -> None:
-        """Restart etcd from `disk` and add a recovery record stating that all existing backups were considered and
-        deliberately not used.
+        """Restart etcd from `disk` and record this as a recovery in which the operator deliberately chose not to use
+        any of the existing backups.
         """
         self.start_on(disk)
         files = examine(Destination(LocalStore(self.root / "files"))).backups

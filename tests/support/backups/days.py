@@ -125,8 +125,8 @@ class SimulatedClock:
 
 @dataclass(slots=True)
 class StoredBackup:
-    """A simulated backup, with its sequence number, the wall and true times at which the cluster was read, and the
-    times at which it was stored and last verified.
+    """A simulated backup. `wall` and `true` are the time at which the cluster was read, by the wall clock and in true
+    time. `stored` and `verified` record when the backup was stored and last verified.
     """
 
     number: int

@@ -53,7 +53,9 @@ REACH_SECONDS = 60.0
 
 
 def local_place(directory: Path) -> SampleRepository:
-    """Create an on-disk repository that uses the system clock, as the archiver does."""
+    """Create a test repository on the local disk. Its objects get their modification times from the system clock, which
+    the archiver also uses.
+    """
     (directory / "place").mkdir()
     return SampleRepository(LocalStore(directory / "place"), spill=directory)
 

@@ -2,8 +2,9 @@
 
     attacker = Forger(repo, key); attacker.sweep(points); attacker.merge(points); ...
 
-Each method writes one or more malicious signed documents. The attacks do not require a private decryption key, because
-a compromised backup host does not have one.
+Each attack writes one or more malicious signed documents. A compromised backup host does not have a private decryption
+key, so the attacks work without one. The exception is a forged merge that omits a single record, which has to read the
+original data files.
 """
 
 import random

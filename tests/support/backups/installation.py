@@ -233,8 +233,8 @@ class Installation(UnitRunner):
     # --- the archive ---
 
     def await_archive(self) -> None:
-        """Start the archive service if it is installed, and wait until both repositories contain changes up to the
-        current second.
+        """Start the archive service if necessary, and wait until both repositories contain changes up to the current
+        second. Do nothing if the service is not installed or `has_archive_stopped` is set.
         """
         if not (self._directory / ARCHIVE).exists() or self.has_archive_stopped:
             return

@@ -1,5 +1,5 @@
-"""A helper for unrelated tests that leave the private keys next to `backstay.toml` for days and would otherwise trigger
-a warning.
+"""Suppresses the warning about private keys stored next to `backstay.toml`, for tests that run for several simulated
+days and are not about key handling.
 """
 
 import re

@@ -44,7 +44,9 @@ class Setup:
     tier: str = "production"
     days: int = 30
     timer_days: int = 7
-    """The number of days for which changes are archived when archiving runs from the timer rather than as a service."""
+    """The number of days for which archived changes are retained if `archive_days` is 0, in which case the timer does
+    the archiving instead of a service.
+    """
 
     @property
     def changes_days(self) -> int:
@@ -119,7 +121,7 @@ class Life:
     history: History = field(default_factory=lambda: History(BEGIN.astimezone(UTC), BEGIN.astimezone(UTC)))
     day: int = 0
     sizes: dict[int, int] = field(default_factory=dict)
-    """The combined size of both repositories in bytes on each day without a failure."""
+    """The combined size of both repositories in bytes, excluding archive batches, on each day without a failure."""
     settled_on: int = 0
     """The day by which retention must have caught up. When many backups expire at once, they are deleted in several steps."""
 
@@ -300,8 +302,8 @@ class Life:
         known = {backup.id for backup in made}
         for name in listed.keys() - known:  # These backups were taken by the archiver.
             made.append(Backup(name, listed[name], "", is_extra="extra-backup" in tags[name]))
-        # Use the exact manifest times, because a run may start in the hour before its backup, and two backups may fall
-        # in the same second at a period boundary.
+        # Use the exact times from the manifests. A scheduled run may start in the hour before its backup is taken, and
+        # two backups in the same second may belong to different retention periods.
         made[:] = (replace(backup, time=listed[backup.id]) if backup.id in listed else backup for backup in made)
         made.sort(key=lambda backup: backup.time)
         judged = made[: [backup.id for backup in made].index(self.history.marked_after[place]) + 1]

@@ -37,8 +37,8 @@ assert TTL < GRACE
 
 
 class MaintainedRepository(SampleRepository):
-    """A test repository that records the expected contents of each backup. Its clock advances only on request and by 15
-    minutes per backup.
+    """A test repository that records the expected contents of each backup. Its clock advances by 15 minutes with each
+    backup, and otherwise only on request.
     """
 
     def __init__(
@@ -66,8 +66,8 @@ class MaintainedRepository(SampleRepository):
         return open_repository(store if store is not None else self.store, (self.operator,) if readable else ())
 
     def expire(self, points: Sequence[Manifest], store: BlobStore | None = None) -> list[Manifest]:
-        """Mark backups for deletion regardless of the retention policy, first releasing any that have not been compared
-        with a later backup.
+        """Mark backups for deletion regardless of the retention policy. Backups that are protected because they have
+        not been compared with a later backup are released first.
         """
         return self._change(Expiry, points, store)
 
@@ -76,7 +76,9 @@ class MaintainedRepository(SampleRepository):
         return self._change(Fade, points, store)
 
     def release(self, points: Sequence[Manifest], store: BlobStore | None = None) -> None:
-        """Release the backups in `points` that have not been compared with a later backup, as an operator would."""
+        """Allow the backups in `points` to be deleted even if they have not been compared with a later backup, as an
+        operator would.
+        """
         repository = self.opened(store, readable=False)
         waiting = uncompared_points(repository, read_catalogue(repository))
         if names := tuple(point.id for point in points if point.id in waiting):

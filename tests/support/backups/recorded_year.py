@@ -1,4 +1,4 @@
-"""Generates the backup activity log for a year of hourly backups, with daily restore tests and pruning."""
+"""Generates a year of backup activity log entries, with a backup and a deletion every hour and a restore test every day."""
 
 from collections.abc import Iterator
 from datetime import datetime, timedelta

@@ -273,8 +273,8 @@ class SampleRepository:
         )
 
     def back_up(self, cluster: Cluster, *, rule: BaseRule | None = None) -> CommittedPoint:
-        """Take a backup, update the writer's local state through an encode and decode round trip, and advance the clock
-        by 15 minutes.
+        """Take a backup and advance the clock by 15 minutes. The writer's local state is encoded and decoded again, as
+        if it had been saved to disk.
         """
         committed = self.commit(cluster, rule=rule)
         self.memory = decode_memory(b"".join(encode_memory(committed.memory)), "memory")

@@ -40,7 +40,9 @@ def day(story: Story) -> Story:
 
 
 def forget(story: Story) -> None:
-    """Delete the test data from etcd and compact it, because some commands also read etcd's revision history."""
+    """Delete the ConfigMaps of all versions and the `/menu` key from etcd. Then compact etcd, because some commands
+    also read its revision history.
+    """
     for prefix in ("configmaps/shop/menu", "configmaps/shop/of-"):
         story.cluster.remove(prefix)
     story.cluster.client.kv.delete_range(b"/menu")

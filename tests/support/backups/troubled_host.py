@@ -1,5 +1,5 @@
-"""A test host with nightly backups, drivers for the different ways of scheduling them, and faults that each violate one
-requirement in `backstay.toml`.
+"""A test host with nightly backups. The module also provides a driver for each way of scheduling the backups, and a set
+of faults. Each fault violates one requirement in `backstay.toml`.
 """
 
 import json
@@ -98,7 +98,7 @@ class Host:
         file.write_text(file.read_text().replace(old, new, 1))
 
     def night(self) -> Starts:
-        """Advance to the next night and yield for the run at which a backup is due, then for two later runs."""
+        """Advance to the next night and yield three times: once when the backup is due, and twice more at 11-minute intervals."""
         self.shift = timedelta(days=self.shift.days + 1)
         yield
         for _ in range(2):

@@ -1,4 +1,6 @@
-"""A test setup with the repositories `near` and `far` and offline keys, including attacks that use an old recovery kit."""
+"""A test setup with the repositories `near` and `far`, whose private keys are stored offline. It can also simulate an
+attacker who has an old recovery kit.
+"""
 
 import os
 import re
@@ -58,7 +60,9 @@ class TwoCopies:
         return self.hosts.type("recipient", "replace", "--root-key", self.kit, "--yes", *words, host=host)
 
     def readable(self, key: Path, name: str) -> list[bool]:
-        """Return whether each backup in the repository `name` can be restored on a machine that has only `key`."""
+        """Return one boolean per backup in the repository `name`, indicating whether a machine that has only `key` can
+        restore it.
+        """
         ids = re.findall(r"(?m)^[0-9a-f]{16}-\d+", self.hosts.must("list", self.root / name, host="bare"))
         target = self.root / "restored.db"
         found = []

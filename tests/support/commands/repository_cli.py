@@ -11,8 +11,8 @@ from tests.support.backups.sample_repository import Cluster
 
 
 def forget_daily_keys(state: Path) -> None:
-    """Delete the daily keys from a state directory so that the host cannot decrypt any backups, as is normally the case
-    for earlier days.
+    """Delete the daily keys from a state directory so that the host cannot decrypt today's backups, just as it cannot
+    decrypt the backups from earlier days.
     """
     for key in state.glob("*/epoch-*"):
         key.unlink()

@@ -57,7 +57,9 @@ MENTIONS = {
     "serve --from",
     "serve --encryption-config",
 }
-"""Command fragments that messages mention without suggesting that they be run, like bare command names."""
+"""Command fragments that messages only mention and do not ask the user to run. They are exempt from the checks, as are
+bare command names.
+"""
 _GENERAL = {"explain", "help", "lab", "quiz", "completion", "--help", "-h", "--help-all"}
 """Commands and options that print general help, in which placeholders are expected."""
 
@@ -100,7 +102,7 @@ _running = threading.local()
 
 
 def install() -> None:
-    """Install hooks that collect output, errors and findings that contain the word `backstay`."""
+    """Install hooks on command output, errors and findings. The hooks only collect text that contains the word `backstay`."""
     echo, run, communicate = click.echo, app._run, subprocess.Popen.communicate
     create_error, create_finding, invoke = BackstayError.__init__, FindingKind.at, Command.invoke
 
@@ -177,7 +179,9 @@ def _commands_in(text: str, *, in_sentences_only: bool) -> Iterator[str]:
 
 
 def _strings_in(text: str) -> Iterator[str]:
-    """Yield the string values in a JSON or JSON Lines document, or the text itself if it is not JSON."""
+    """Yield the string values in a JSON or JSON Lines document. Other text is yielded unchanged, unless it looks like a
+    fragment of JSON.
+    """
     try:
         values = [json.loads(text)]
     except ValueError:
@@ -284,8 +288,8 @@ def _parse(words: tuple[str, ...]) -> Parsed | Exception | None:
 
 
 def _known(placeholder: str, suggested: str, running: Parsed, origin: Origin) -> str:
-    """Return the value that the `running` command knows for a placeholder in the `suggested` command, or an empty
-    string if it is unknown.
+    """Return the real value of a placeholder in the `suggested` command if the `running` command knows it. Otherwise,
+    return an empty string.
     """
     name, typed, arguments = running
     directory = _NOWHERE if origin.is_child else ""  # A subprocess may have used a different working directory.

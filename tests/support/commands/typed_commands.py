@@ -48,5 +48,7 @@ def without_note(line: str) -> str:
 
 
 def commands_in(text: str) -> Iterator[str]:
-    """Yield the commands that appear between backticks in a message."""
+    """Yield the shell commands that are quoted in backticks in a message. Only the programs listed in `_IN_TEXT` are
+    recognised.
+    """
     yield from _IN_TEXT.findall(text)

@@ -141,7 +141,7 @@ class Page:
         return found["result"].get("value")
 
     def click(self, text: str) -> None:
-        """Click the first visible link or button with this text, and wait for the next page."""
+        """Click the first visible link or button whose label starts with `text`, and wait for the next page to load."""
         self._press_on(text)
         self._loaded()
 
@@ -192,7 +192,9 @@ class Page:
         self._loaded()
 
     def download(self, text: str, directory: Path) -> str:
-        """Click the link with this text and return the contents of the file that the browser downloads to `directory`."""
+        """Click the download link whose label starts with `text`. The browser saves the file in `directory`, and its
+        contents are returned.
+        """
         context = self.call("Target.getTargetInfo")["targetInfo"]["browserContextId"]
         self._browser.call(
             "Browser.setDownloadBehavior", behavior="allowAndName", downloadPath=str(directory), browserContextId=context,

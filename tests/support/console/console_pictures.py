@@ -26,7 +26,9 @@ PICTURES = {
 }
 """The page shown in each screenshot, indexed by file name."""
 NOW = datetime(2026, 11, 23, 18, tzinfo=UTC)
-"""The simulated current time, chosen so that the deletion time recorded in the snapshot falls between the correct two backups."""
+"""The simulated current time. The snapshot records when an object was deleted, and this value places that deletion
+between the intended pair of backups.
+"""
 WITHOUT_TEMPORARY_PATHS = r"""document.querySelectorAll(".command code").forEach(
     code => { code.textContent = code.textContent.replace(/\s--(kube)?config\s\S+/g, "") })"""
 """A script that removes the `--config` and `--kubeconfig` options, which only the demo needs, from the displayed commands."""

@@ -35,8 +35,9 @@ NOW = datetime(2026, 12, 24, 10, 10, tzinfo=UTC)
 
 
 def backups(number: int, *, level: str = "coherent", until: datetime = NOW, every: int = 6) -> list[Backup]:
-    """Return sample backups taken every `every` hours, ending two hours before `until`. Series of 16 or more have a gap
-    in the middle.
+    """Return sample backups at intervals of `every` hours, up to two hours before `until`.
+
+    If `number` is 16 or more, eight consecutive backups are omitted to create a gap.
     """
     found = []
     for each in range(number):

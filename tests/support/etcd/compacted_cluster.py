@@ -1,4 +1,4 @@
-"""A real three-member etcd cluster that is compacted the way Kubernetes does it and that counts its HashKV computations."""
+"""A real three-member etcd cluster for tests that need Kubernetes-style compaction or need to count HashKV computations."""
 
 from backstay.etcd import Client, ConnectionOptions
 from backstay.etcd.metrics_page import read_metric

@@ -33,8 +33,8 @@ COMMAND_SECONDS = 60.0
 POLL_SECONDS = 0.02
 PORT_ATTEMPTS = 5
 KEPT_MARKS = 64
-"""The number of port reservations to keep, which exceeds the number of ports that one test uses. Each reservation holds
-a file descriptor.
+"""The number of port reservations to keep. It must exceed the number of ports that one test uses, but is limited
+because each reservation holds a file descriptor.
 """
 PORT_TAKEN = "address already in use"
 CHEAP_PASSWORDS = "--bcrypt-cost=4"
@@ -431,7 +431,7 @@ class EtcdCluster:
         return self
 
     def stop(self) -> None:
-        """Stop all running members. They are all signalled before waiting, so that no member is left running without quorum."""
+        """Stop all running members. SIGTERM is sent to all of them at once, so that no member is left running without quorum."""
         for member in self.members.values():
             if member.running and member._process:
                 member._process.terminate()

@@ -67,8 +67,8 @@ class Workspace:
 
 
 Check = Callable[[Workspace, int], None]
-"""A function that checks a workspace, given the number of commands that succeeded, or -1 if the command was killed and
-its outcome is unknown.
+"""A function that checks a workspace. Its second argument is the number of commands that succeeded, or -1 if the
+outcome is unknown because the command was killed.
 """
 
 

@@ -1,7 +1,8 @@
-"""A plain HTTP proxy for a test API server that kills a command with SIGKILL after a given number of write requests.
+"""A plain HTTP proxy in front of a test API server. It kills the client with SIGKILL once the client exceeds a given
+number of write requests.
 
-with CutConnection(plane.ports.api_server, authority) as proxy:
-    proxy.run([sys.executable, "-m", "backstay", ...], writes=1)      # returns -9 if killed
+    with CutConnection(plane.ports.api_server, authority) as proxy:
+        proxy.run([sys.executable, "-m", "backstay", ...], writes=1)  # returns -9 if killed
 """
 
 import contextlib

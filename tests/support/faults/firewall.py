@@ -3,7 +3,7 @@
     with firewall(["https://127.0.0.2:2379"], drops=True):
         ...     # connections to this address hang; without `drops` they are refused
 
-Connections to other machines are always refused.
+It also refuses IPv4 TCP connections to other machines.
 """
 
 import socket

@@ -1,8 +1,10 @@
-"""Locates the real etcd releases (peers) and other servers (tools) that `make peers` installs for tests.
+"""Locates the etcd releases ("peers") and other servers ("tools") that `make peers` installs for tests.
 
-Tests use the `etcd_peer` fixture for each release or `newest_peer` for the latest, or call `peer("3.5.35")`. For other
-servers they call, for example, `tool("sshd")`. If a server is not installed, the test is skipped with `NOT_FOUND` and
-the recorded reason, and `conftest` counts these skips for the summary.
+Use the `etcd_peer` fixture to run a test against every etcd release, `newest_peer` for the latest release, or
+`peer("3.5.35")` for a specific one. For other servers, call `tool`, as in `tool("sshd")`.
+
+If a server is not installed, the test is skipped with `NOT_FOUND` and the recorded reason. `conftest` counts these
+skips for the summary.
 """
 
 from collections.abc import Mapping, Sequence
@@ -35,7 +37,7 @@ class Peer:
 
     @property
     def release(self) -> tuple[int, int]:
-        """The major and minor version, such as (3, 5) for 3.5.35, which determine file formats and behaviour."""
+        """The major and minor version, such as (3, 5) for 3.5.35. File formats and behaviour depend on this version."""
         major, minor, _ = self.version.split(".")
         return int(major), int(minor)
 
@@ -100,7 +102,7 @@ def locate(key: str) -> tuple[PeerRelease, Path] | str:
 
 def require_permitted(key: str) -> None:
     """Fail the test if its suite does not install the server `key`, because the test would then depend on another suite
-    having run first.
+    having run first. The newest installed etcd release is always allowed.
     """
     if permitted is not None and key not in permitted and not (key in VERSIONS and not is_older(key)):
         pytest.fail(f"the suite of this test does not install {key}: move the test, or see tools/suites.py")
@@ -156,8 +158,8 @@ def newest_kubernetes() -> Tool:
 
 
 def missing() -> dict[str, str]:
-    """Return the etcd releases and tools that `make peers` should install but that are missing, each mapped to the
-    reason. Does not run any binary.
+    """Return a mapping from each missing etcd release or tool to the reason it is missing. Only servers that
+    `make peers` installs are considered, and none of them is started.
     """
     directory = catalogue.cache_directory()
     reasons = catalogue.recorded_reasons(directory)

@@ -13,8 +13,8 @@ from typing import Any, Self
 
 
 class StatementCoverage:
-    """Tracks statement coverage of all function bodies, excluding `assert_never` calls. Tracing stops for a function
-    once it is fully covered.
+    """Tracks statement coverage in the bodies of synchronous functions, excluding `assert_never` calls. Tracing stops
+    for a function once it is fully covered.
     """
 
     def __init__(self, package: ModuleType) -> None:

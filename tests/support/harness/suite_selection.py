@@ -124,8 +124,10 @@ def _cases_of_soak(tests: list[pytest.Item], config: pytest.Config) -> list[pyte
 
 
 def _suites_of(item: pytest.Item, cases_in_ci: Counter[str]) -> tuple[Suite, ...]:
-    """Return the suites that a test case belongs to. `cases_in_ci` counts, per test function, the cases that
-    `extended(after=N)` keeps in CI.
+    """Return the suites that a test case belongs to.
+
+    The marker `extended(after=N)` keeps the first N cases of a test function in CI. `cases_in_ci` counts how many cases
+    of each function have been kept so far.
     """
     folder = folder_of(item.path, item.config)
     if folder not in BY_FOLDER:

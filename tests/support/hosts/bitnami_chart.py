@@ -51,7 +51,9 @@ exec -a "${{0##*/}}" "{_HOME}/real/${{0##*/}}" "${{@//127.0.0.1:/$OWN_LOOPBACK:}
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Variant:
-    """A variant of the container image, taken from `folder` in a Git checkout, either at `commit` or from the working tree."""
+    """A variant of the container image. Its files are read from `folder` in a Git checkout: at `commit` if that is set,
+    or otherwise from the working tree.
+    """
 
     name: str
     etcd: str

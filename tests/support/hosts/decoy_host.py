@@ -1,8 +1,8 @@
-"""Sets up a decoy backup installation as described in the README, runs commands, and prints as JSON which of its files
-and ports they accessed.
+"""Detects whether commands touch an existing backstay installation.
 
-This module writes to /etc and /var/lib, so it must only be started through `touched_by`, which runs it in private
-namespaces.
+The module sets up a decoy installation as described in the README and runs the commands. It then prints, as JSON, which
+of the decoy's files and ports each command accessed. Because it writes to /etc and /var/lib, it must only be started
+through `touched_by`, which runs it in private namespaces.
 """
 
 import json
@@ -35,7 +35,9 @@ _ADDRESS = ("127.0.0.1", 2379)
 
 
 def touched_by(commands: list[list[str]], directory: Path) -> list[list[str]]:
-    """Run the commands and return the decoy installation's files and ports that each one accessed. `directory` must be empty."""
+    """Run the commands next to a decoy installation. For each command, return the decoy's files and ports that it
+    accessed. `directory` must be empty.
+    """
     private = [*_UNSHARE, "sh", "-ec", _MOUNTS, str(directory)]
     if subprocess.run(["env", *private, sys.executable, "-c", ""], capture_output=True, check=False).returncode:
         pytest.skip(f"{NOT_FOUND}private namespaces: this user cannot create them")

@@ -31,7 +31,8 @@ class EmptyDirStatefulSet(SimulatedStatefulSet):
         self.spec["template"]["spec"]["volumes"] = [{"name": "data", "emptyDir": {}}]
         self.spec["updateStrategy"] = {"type": "RollingUpdate", "rollingUpdate": {"partition": 0}}
         self.deleted: list[str] = []
-        self.rolls = True  # The real controller pauses a rollout while an updated pod is not ready.
+        # Tests can clear this to pause a rollout, as the real controller does while an updated pod is not ready.
+        self.rolls = True
         self.before_deletion: Callable[[], object] = lambda: None
 
     def lose(self, index: int) -> None:

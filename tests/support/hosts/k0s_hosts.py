@@ -216,8 +216,8 @@ def k0s_cluster(place: Path, count: int, *, is_real: bool) -> Iterator[list[Cont
 
 
 def _install_programs(opt: Path, addresses: Sequence[str], *, is_real: bool) -> None:
-    """Install the hosts' binaries in `opt`. The `unpacked` subdirectory holds those that a k0s build without embedded
-    binaries looks up in PATH.
+    """Install the hosts' binaries in `opt`. The `unpacked` subdirectory contains etcd and other components, which k0s
+    looks up in PATH if it was built without embedded binaries.
     """
     etcd = peers.peer("3.6.16").etcd
     (opt / "bin").mkdir(parents=True)

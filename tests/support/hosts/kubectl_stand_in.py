@@ -2,8 +2,10 @@
 
 If that file sets WRAPPER, the session is started through the wrapper command.
 
-KILL=POD:TEXT kills the command and all of its sessions when a forwarded line contains TEXT. CRASH=POD:PATTERN:VICTIM
-kills etcd in the pod VICTIM as soon as the traffic forwarded so far in one direction matches PATTERN.
+Two environment variables inject faults based on the traffic of the session for POD:
+
+* KILL=POD:TEXT kills the command and all of its sessions when a line contains TEXT.
+* CRASH=POD:PATTERN:VICTIM kills etcd in the pod VICTIM as soon as the traffic in either direction matches PATTERN.
 """
 
 import json

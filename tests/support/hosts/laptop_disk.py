@@ -1,7 +1,8 @@
-"""A `backstay` wrapper for the simulated laptop that detects direct access to the simulated hosts' directories, which
-would be impossible with real hosts.
+"""A `backstay` wrapper for the simulated laptop. It detects when a command accesses a simulated host's directory
+directly, which would be impossible with a real host.
 
-Each such access is logged to $HOSTS/laptop.trespassed instead of raising an exception, which the command might catch.
+Each such access is logged to $HOSTS/laptop.trespassed. The wrapper does not raise an exception, because the command
+might catch it.
 """
 
 import os

@@ -22,7 +22,7 @@ MIB = 1 << 20
 DATABASE_BYTES = 24 * MIB
 _CLONE_NEWNS = 0x20000
 _NOTES_BYTES = 2 * MIB
-"""The disk space allowed for a command's state files and the test client's writes."""
+"""The amount of etcd's reserved disk space that a command's state files and the test client's writes may use."""
 
 
 def on_shared_disk(root: Path, peer: Peer, scene: Callable[[SharedDisk], None]) -> None:
@@ -110,8 +110,10 @@ class SharedDisk:
 
     @contextlib.contextmanager
     def unharmed(self, what: str) -> Iterator[None]:
-        """Assert that throughout the block, client writes succeed and the disk space reserved for etcd does not shrink,
-        even briefly.
+        """Assert that the block does not starve etcd of disk space.
+
+        The free space reserved for etcd must never shrink by more than `_NOTES_BYTES`, even briefly. If the reserve is
+        larger than that allowance, a client also writes throughout the block, and every write must succeed.
         """
         least = self._free_reserve() - _NOTES_BYTES
         is_over = threading.Event()

@@ -158,8 +158,8 @@ class Hosts:
             self[name].kubelet.go_on()
 
     def seal(self) -> None:
-        """Rewrite every etcd manifest as `recover` leaves it, so that members with empty disks cannot bootstrap a new
-        cluster. All pods must be stopped.
+        """Rewrite every etcd manifest to the form that `recover` produces, which prevents members with empty disks from
+        bootstrapping a new cluster. All pods must be stopped first.
         """
         for plane in self:
             manifest = plane.manifests / "etcd.yaml"
@@ -185,8 +185,8 @@ class Hosts:
         return sorted(f"{each.name}{' (learner)' if each.is_learner else ''}" for each in members)
 
     def join_all(self, report: dict[str, Any], *names: str) -> float:
-        """Join the given hosts using the next command in `report`, and return the seconds until all members are voters
-        with identical data.
+        """Join the given hosts to the cluster by running the `next_command` from `report` on each. Return the number of
+        seconds it took for all members to become voters with identical data.
         """
         begun = time.monotonic()
         for name in names:

@@ -46,9 +46,10 @@ class Answer(NamedTuple):
 class Look(NamedTuple):
     """A summary of the output of the read-only commands `doctor` and `recover --plan`.
 
-    `advice` is doctor's suggested next command without the cluster selection options, or `decision` if the operator
-    must decide. `plan` is the error code from `recover --plan` or its planned action, such as `join cp2` or
-    `bootstrap cp3`.
+    `advice` is the next command that `doctor` suggests, without the options that select the cluster. It is `decision`
+    if the operator must decide, and empty if the cluster is healthy.
+
+    `plan` is the planned action, such as `join cp2` or `bootstrap cp3`, or the error code if `recover --plan` fails.
     """
 
     cause: str

@@ -42,8 +42,8 @@ class Workstation:
         user.environment |= {"PATH": str(program.parent), "PYTHONPYCACHEPREFIX": str(user.home / "bytecode")}
 
     def type(self, line: str, *statuses: int) -> str:
-        """Run a shell command and assert that its exit status is in `statuses` (0 by default) and that it does not
-        suggest tools which this user does not have.
+        """Run a shell command and return its output. Assert that the exit status is in `statuses` (0 by default), and
+        that the output does not suggest tools that are unavailable to this user.
         """
         with self._shell(line, subprocess.PIPE) as process:
             self.said = process.communicate(timeout=_SECONDS)[0].decode()

@@ -1,1 +1,3 @@
-"""Outage scenarios for `doctor` and `recover`, expressed as static observations, as a model and on a real etcd."""
+"""Outage scenarios for `doctor` and `recover`. They take three forms: static observations, a cluster model, and faults
+injected into a real etcd.
+"""

@@ -74,8 +74,10 @@ def copy(source: Path, target: Path) -> Path:
 
 
 def contend(broken: BrokenControlPlane, chance: random.Random, *, pairs: int = 0, kills: int = 0) -> None:
-    """Run `pairs` pairs of concurrent recoveries on one host and `kills` recoveries that are killed at a random time
-    and then completed. Assert that each case restores all keys.
+    """Stress-test recovery on one host, and assert that every case restores all keys.
+
+    `pairs` is the number of cases in which two recoveries run concurrently. `kills` is the number of cases in which a
+    recovery is killed at a random time and then completed.
     """
     plane, host = broken.plane, LocalHost(broken.plane.root)
     for number in range(pairs + kills):

@@ -1,5 +1,5 @@
-"""The reasons why etcd fails to start, each with a function that breaks a host accordingly. These are the cases of
-`tests/recovery/test_doctor_causes.py`.
+"""The test cases for `tests/recovery/test_doctor_causes.py`. Each is a reason why etcd fails to start, with a function
+that injects the fault into a host.
 """
 
 import contextlib
@@ -28,9 +28,12 @@ NOBODY = 65534
 class Cause(NamedTuple):
     """One etcd failure scenario.
 
-    `breaks` injects the fault, and `cause` is the diagnosis that `doctor` must report. `mends` is the manual fix if
-    `doctor` leaves the decision to the operator; if it is None, the suggested next command is run. `is_repaired` means
-    that this command is `doctor --fix`. `without_log` means that the cause must also be diagnosed without etcd's log.
+    * `breaks` injects the fault.
+    * `cause` is the diagnosis that `doctor` must report.
+    * `mends` is the manual fix, for cases in which `doctor` leaves the decision to the operator. If it is None, the
+      test runs the command that `doctor` suggests.
+    * `is_repaired` is true if the suggested command is `doctor --fix`.
+    * `without_log` is true if `doctor` must also find the cause without etcd's log.
     """
 
     number: int
@@ -129,8 +132,10 @@ def change_key(scene: Scene) -> None:
 
 
 def expire(scene: Scene) -> None:
-    """Replace the host's certificates with expired ones, except the API server's etcd client certificate, which the
-    test uses and no manifest on this host references.
+    """Replace the host's certificates with expired ones.
+
+    The API server's etcd client certificate stays valid because the test connects with it. No manifest on this host
+    references it.
     """
     own = {path: path.read_bytes() for path in scene.plane.path(PKI).glob("apiserver-etcd-client.*")}
     scene.plane.issue_certificates(datetime.now(UTC) - timedelta(days=1))

@@ -51,7 +51,7 @@ class Condition(Enum):
     DIVERGED = auto()
     """The member is running, but one of its values differs from the other members."""
     ALONE = auto()
-    """The member alone was restored from an old snapshot with etcdutl's default options."""
+    """Only this member was restored from an old snapshot, using etcdutl's default options."""
     SILENT = auto()
     BLOCKED = auto()
     """The member cannot connect to its peers, for example because its certificate has expired."""
@@ -89,7 +89,7 @@ class Condition(Enum):
 COMMON = tuple(Condition)[: tuple(Condition).index(Condition.CUT_OFF)]
 RARE = tuple(condition for condition in Condition if condition not in COMMON)
 CONNECTED = (Condition.SERVING, Condition.DIVERGED, Condition.HALF_CUT, Condition.ALARMED)
-"""The conditions in which members serve requests if together they form a quorum."""
+"""The conditions that count towards quorum. Members in these conditions serve requests if they are a majority."""
 BEHIND_A_FIREWALL = (Condition.CUT_OFF, Condition.ISOLATED, Condition.HALF_CUT)
 WITHOUT_DATA = (Condition.EMPTIED, Condition.NEVER_RAN)
 WITHOUT_DATABASE = (Condition.DAMAGED, Condition.SALVAGED, Condition.UNREADABLE)
@@ -193,7 +193,7 @@ class World:
 
     @property
     def has_lost_backup(self) -> bool:
-        """Whether the backup proves that the members have lost their data."""
+        """Whether the backup shows that the members have lost their data."""
         return self.store is Store.EMPTIED and self.backup is not Backup.NONE
 
     def serves(self, host: Host) -> bool:
@@ -236,8 +236,8 @@ def keys_of(history: History) -> frozenset[str]:
 
 
 def seen_by_hosts(world: World, *, reads_sources: bool = True, has_hashes: bool = True) -> ClusterState:
-    """Return the cluster state as seen by `recover --hosts` or `recover --statefulset`, or by `doctor` with these
-    options if `reads_sources` is false.
+    """Return the cluster state as seen by `recover --hosts` or `recover --statefulset`. If `reads_sources` is false,
+    return what `doctor` sees with the same options.
     """
     revision = max((len(host.history) + 1 for host in world.majority), default=0) if has_hashes else 0
     members = tuple(_member(world, host, revision, is_examined=host in world.answering) for host in world.hosts)
@@ -271,8 +271,10 @@ def seen_from(world: World, here: Host, *, has_lists: bool = True) -> ClusterSta
 
 
 def seen_by_doctor(world: World, here: Host) -> ClusterState:
-    """Return `seen_from` plus two facts that `doctor` has: leaderless members report their status, and a wiped member
-    shows a history break.
+    """Return the cluster state as seen by `doctor` on the host `here`.
+
+    This extends `seen_from` with two observations: members without a leader report their status, and a wiped member
+    that has bootstrapped a new cluster shows a history break.
     """
     state = seen_from(world, here)
     own, *others = state.members
@@ -289,8 +291,11 @@ def seen_by_doctor(world: World, here: Host) -> ClusterState:
 
 
 def seen_with_votes(world: World, founder: Host) -> tuple[ClusterState, Source]:
-    """Return the cluster state and recovery source that `founder` sees when all reachable hosts are on standby and it
-    has their status lines. The source is the founder's own data.
+    """Return the cluster state and the recovery source as seen by `founder`, the host that bootstraps the recovered
+    cluster.
+
+    All reachable hosts are on standby, and the founder has received the status line of each. The recovery source is the
+    founder's own data.
     """
     lines = (_member(world, host, 0, is_examined=host in world.answering) for host in world.hosts)
     members = tuple(

@@ -221,8 +221,8 @@ def copy(source: Path, target: Path) -> None:
 
 
 def script(chance: random.Random) -> list[list[str]]:
-    """Generate a random command sequence for several administrators. Most of them choose the same founding member, but
-    some do so too late.
+    """Generate a random sequence of commands issued by several administrators. Most of them vote for the same founding
+    member, but some votes arrive too late.
     """
     chosen, rival, _ = chance.sample(NAMES, 3)
     votes = [[name, "--stand-by", "--for", chance.choice((chosen, chosen, chosen, rival))] for name in NAMES]
@@ -281,8 +281,8 @@ def one_run(hosts: Elections, chance: random.Random, counts: Counter[str], told:
 
 
 def finish(hosts: Elections, type_on: Any, others: Any, chance: random.Random) -> None:
-    """Bootstrap the cluster if none is accepting writes, by having the hosts vote for each candidate founding member in
-    turn until one succeeds.
+    """Bootstrap a cluster if none is accepting writes. Each host in turn is tried as the founding member, with the
+    other hosts voting for it, until one succeeds.
     """
     for number in range(ROUNDS):
         deadline = time.monotonic() + (4.0 if number == 0 else 1.5)

@@ -1,5 +1,5 @@
-"""A control plane whose disk was wiped, so that a real etcd has bootstrapped a new cluster while a real backup of the
-old cluster still exists.
+"""A control plane whose disk was wiped. A real etcd has bootstrapped a new cluster on it, and a real backup of the old
+cluster still exists.
 
 The API server uses the CA stored in the backup, so the backup is recognised as belonging to this installation.
 """

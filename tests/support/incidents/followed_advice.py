@@ -84,8 +84,11 @@ class Administrator:
             self._require(not _ALL_CLEAR.search(said), f"doctor {option} calls a dead etcd all right")
 
     def _ask_around(self) -> tuple[Host, Report, str]:
-        """Run `doctor` on the affected host and on each host that its NEXT command refers to. Return the last host, its
-        report and its NEXT command.
+        """Run `doctor` on the affected host. If the suggested NEXT command is to run `doctor` on another host, follow
+        it there.
+
+        Return a host, the last report and its NEXT command. If that command modifies anything, the host is the one on
+        which it must run. Otherwise, it is the last host that was diagnosed.
         """
         host, asked = self._site.subject, []
         while True:

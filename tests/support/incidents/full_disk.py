@@ -52,8 +52,8 @@ def small_disk(place: Path) -> Iterator[bool]:
 def fill_disk(plane: ControlPlane) -> set[bytes]:
     """Fill the disk with an unrelated file, write to etcd until it fails, then pause the kubelet and kill all pods.
 
-    Returns the keys whose writes were acknowledged. The WAL is left ending with a complete record, even if etcd crashed
-    partway through one.
+    Return the keys whose writes were acknowledged. If etcd crashed partway through a WAL record, the partial record is
+    erased.
     """
     disk = plane.data.parent
     if os.path.ismount(disk):

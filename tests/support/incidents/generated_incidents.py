@@ -390,7 +390,9 @@ PROBES = (
 
 
 def closed_urls(probe: str, site: Site) -> list[str]:
-    """Return the URLs to block for `probe`: the other members' URLs, or the host's own URLs in a single-member cluster."""
+    """Return the URLs to block if `probe` is a port probe. These are the other members' URLs, or the host's own URLs in
+    a single-member cluster.
+    """
     planes = [host.plane for host in site.others or site.hosts]
     return [plane.endpoint for plane in planes if "client-port" in probe] + [
         plane.peer_url for plane in planes if "peer-port" in probe

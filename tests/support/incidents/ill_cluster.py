@@ -160,8 +160,8 @@ class IllCluster:
         command += ["--sort-by=MODIFY", "--order=DESCEND", f"--limit={_LIMIT}"]
 
         def is_harmed() -> bool:
-            """Check whether etcd has logged many slow list requests and has on average been processing at least one at
-            all times.
+            """Check whether etcd is overloaded: it has logged many slow list requests, and their durations add up to at
+            least the elapsed time.
             """
             lines = (plane.root / "etcd.log").read_text().splitlines()
             slow = [_TOOK.search(line) for line in lines if f"range_response_count:{_LIMIT} " in line]

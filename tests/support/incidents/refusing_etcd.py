@@ -141,8 +141,8 @@ class Scene:
             return judged(self.doctor("--fix", *options, "--yes"))
 
     def files(self) -> dict[Path, object]:
-        """Return the state that a repair may change: the content, owner and mode of configuration files, and the name,
-        owner and mode of data directories.
+        """Return the file system state that a repair may change. For configuration files, this is the content, owner
+        and mode. For data directories, it is the name, owner and mode.
         """
         # Skip regular files, because etcd creates and deletes some while it starts.
         found = {path: path.lstat() for path in self.data.rglob("*") if path.is_dir()}

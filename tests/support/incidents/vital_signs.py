@@ -41,8 +41,8 @@ RECORDED: Mapping[str, tuple[Mapping[str, Any], ...]] = {
 """Counter increases recorded from etcd 3.4.23 and 3.5.1 on a busy machine, with the fault injected into the second
 member.
 
-The recording only has each member's total of round trips and no count at 0.25 s, so these two values were derived from
-the fault.
+The recording did not break round trips down by peer and had no count at 0.25 s, so those values were derived from the
+injected fault.
 """
 
 

@@ -39,8 +39,8 @@ _WATCHED = (
     *(name[0] for name in WEBHOOKS),
 )  # fmt: skip
 _CHECKED = {"annotations": {f"{GROUP}/checked": "yes"}}
-"""The annotation that the mutating webhook adds. It is also set explicitly on objects that may be created while the
-webhook is deleted.
+"""The annotation that the mutating webhook adds. The test also sets it explicitly on some objects, because they may be
+created while the webhook configuration is missing.
 """
 CLAIM = {"accessModes": ["ReadWriteOnce"], "storageClassName": "manual", "resources": {"requests": {"storage": "1Gi"}}}
 

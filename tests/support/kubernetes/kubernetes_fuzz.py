@@ -2,11 +2,13 @@
 
     python -m tests.support.kubernetes.kubernetes_fuzz --seconds 3600 --seed 7
 
-The fuzzer prints each failure and a final summary. Each round mutates values from the real clusters in
-`tests/data/kubernetes`: truncation, changed bytes, splicing, false lengths, wrong types, invalid UTF-8, 1.5 MiB
-objects, extreme nesting and replaced JSON elements. Any result is acceptable, including a value reported as
-undecodable. An exception, more than `SECONDS` for one value or more than `MEMORY` in total is a bug. The same seed
-produces the same values.
+Each round mutates values recorded from real clusters in `tests/data/kubernetes`. The mutations include truncation,
+changed bytes, splicing, false lengths, wrong types, invalid UTF-8, 1.5 MiB objects, extreme nesting and replaced JSON
+elements. The same seed produces the same values.
+
+The code under test may return any result, or report that a value cannot be decoded. It fails if it raises an exception,
+takes longer than `SECONDS` for one value or uses more than `MEMORY` in total. The fuzzer prints each failure and a
+final summary.
 """
 
 import argparse

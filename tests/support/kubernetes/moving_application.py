@@ -1,4 +1,6 @@
-"""A sample application in a `MovingCluster`, with backups and helpers that run the commands that backstay suggests."""
+"""A sample application in a `MovingCluster`, with helpers for backing it up and for running the commands that backstay
+suggests.
+"""
 
 import itertools
 import re

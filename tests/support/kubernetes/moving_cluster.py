@@ -43,7 +43,7 @@ class Controllers:
         self.desired: dict[str, Json] = {}
         """The objects that the simulated GitOps tool maintains, keyed by API path."""
         self.slow_namespaces: set[str] = set()
-        """The namespaces whose deleted pods remain in their termination grace period."""
+        """The namespaces in which deleted pods do not terminate, as if they were still in their grace period."""
         self.operator_runs = True
         self.destroyed: set[str] = set()
         """The namespaces whose databases the operator has destroyed."""

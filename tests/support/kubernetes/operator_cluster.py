@@ -1,10 +1,11 @@
 """The cluster for the randomised restore test: a real API server and controllers, populated with operators and an
 application.
 
-`$BACKSTAY_OPERATOR_MANIFESTS` may point to a directory with the published manifests of real operators, one YAML file
-each, which are not part of this repository. Each file is installed into a namespace named after it, such as
-`argocd.yaml` or `cert-manager.yaml`. Pods are never started, so the operators do not run, and their webhooks are given
-a selector that matches no objects.
+The manifests of real operators are not part of this repository. To include them, point `$BACKSTAY_OPERATOR_MANIFESTS`
+to a directory with one YAML file per operator, such as `argocd.yaml` or `cert-manager.yaml`. Each operator is installed
+into a namespace named after its file.
+
+Pods are never started, so the operators do not run. Their webhooks are given a selector that matches no objects.
 """
 
 import json
@@ -267,8 +268,8 @@ def _application() -> Iterator[Json]:
 def _deployment(name: str, metadata: Json, **spec: object) -> Json:
     """Return a Deployment with a long progress deadline.
 
-    Its pods never start, so with the default deadline the controller would change its status in the middle of a test
-    after ten minutes.
+    Its pods never start. With the default deadline of ten minutes, the controller would change the Deployment's status
+    in the middle of a test.
     """
     spec = {**selecting(name), "progressDeadlineSeconds": 86400, **spec}
     return made("apps/v1", "Deployment", name, metadata, spec=spec)

@@ -79,8 +79,8 @@ class Host:
         return result
 
     def type_until_quiet(self, page: str, command: str, more: str = "") -> Result:
-        """Repeat a `doctor` command until it exits with status 0. It may only report problems while the test's client
-        also sees failed or slow requests.
+        """Repeat a `doctor` command until it exits with status 0. Fail the test if `doctor` reports a problem although
+        the test's own requests were fast and successful.
         """
         deadline = time.monotonic() + WAIT_SECONDS
         while True:
@@ -129,7 +129,9 @@ class Host:
         self.type("docs/guide/install.md", f"sudo ctr -n k8s.io images import {archive}")
 
     def mail_alerts(self, configuration: str = "backstay.toml") -> None:
-        """Configure email alerts, with a mock `sendmail` that stores them in a directory that the systemd unit can write to."""
+        """Configure email alerts and install a mock `sendmail`. The mock appends each email to a file in
+        /var/lib/backstay, where the systemd unit has write access.
+        """
         self.guest.write("/usr/sbin/sendmail", "#!/bin/sh\ncat >>/var/lib/backstay/mails\n")
         self.check(f"""chmod +x /usr/sbin/sendmail; sed -i '1i alert = "root@example.org"' {configuration}""")
 
@@ -197,7 +199,8 @@ class Scenario:
 
     @contextmanager
     def outage(self, host: Host, name: str = "", *, before: set[str] | None = None) -> Iterator[None]:
-        """Measure an outage that the block causes and repairs, then wait until the API server on `host` is ready.
+        """Wrap a block that breaks the cluster and repairs it. Afterwards, wait until the API server on `host` is
+        ready, and record the duration of the outage and the number of lost keys.
 
         If the cluster is already down, pass its original keys as `before`.
         """

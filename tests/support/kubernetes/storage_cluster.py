@@ -113,8 +113,8 @@ class StorageCluster(OperatorCluster):
         )
 
     def _provision(self, name: Name, claim: Json, state: State) -> bool:
-        """Provision a volume for a PVC if Kubernetes has requested one, which it does with an annotation when no
-        existing volume matches.
+        """Provision a volume for a PVC if Kubernetes has requested one. Kubernetes does this by annotating the PVC when
+        no existing volume matches.
         """
         metadata, class_name = claim["metadata"], claim["spec"].get("storageClassName", "")
         is_asked = any(mark.endswith("/storage-provisioner") for mark in metadata.get("annotations", {}))

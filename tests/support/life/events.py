@@ -20,7 +20,7 @@ from tests.support.life.site import NAS, SAFE, SHARE
 from tests.support.life.user import KEY, VARIABLES
 
 _NIGHTS = 9
-"""The number of nights to simulate, which exceeds the number of daily backups retained."""
+"""The number of nights to simulate. It is larger than the number of daily backups that the retention policy keeps."""
 
 
 def pass_nights(life: Installation) -> None:
@@ -378,7 +378,9 @@ BROKEN_BY: dict[str, dict[str, object]] = {
     "storage-away": {"backups_work": False},
     "overwritten-key": {"backups_work": False},
 }
-"""What each incident breaks, for the facts that the referee cannot observe itself."""
+"""The effects of each incident that the referee (`tests.support.referee`) cannot observe. The test passes them in as
+known facts.
+"""
 ACCIDENTS: dict[str, Callable[[Installation], AbstractContextManager[None]]] = {
     "deleted-namespace": deleted_namespace,
     "cut-off-member": cut_off_member,

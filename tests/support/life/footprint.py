@@ -1,5 +1,5 @@
-"""Checks the fourth guarantee: backstay does not use the disk space reserved for etcd, and only leaves files on a host
-that the manual lists.
+"""Checks the fourth guarantee of the lifecycle test: backstay does not use the disk space reserved for etcd, and the
+manual lists every file that it leaves on a host.
 """
 
 import contextlib
@@ -90,8 +90,8 @@ def _is_within(name: str, pattern: str) -> bool:
 
 @contextlib.contextmanager
 def watched_reserve(machines: Iterable[Machine]) -> Iterator[list[str]]:
-    """Monitor disk space during the block. The yielded list receives the machines on which the space reserved for etcd
-    shrank, even briefly.
+    """Monitor disk space during the block, and yield a list of machine names. A machine is added if the free space
+    reserved for etcd shrinks by more than `_NOTES_BYTES`, even briefly.
     """
     disks = {machine.name: machine.path("/var/lib") for machine in machines}
     before = {name: _free_reserve(disk) for name, disk in disks.items()}

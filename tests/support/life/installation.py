@@ -62,8 +62,8 @@ class Installation:
         ]["token"]
 
     def hear(self, *, is_accident: bool, **known: Any) -> None:
-        """Have the referee check one scheduled run and one member's command output. `known` describes what an incident
-        has broken.
+        """Have the referee check backstay's messages from one scheduled run and from commands run on one member.
+        `known` tells the referee what an incident has broken.
         """
         self.referee.new_alerts()  # Discard the alerts from earlier steps.
         ordinary = {} if is_accident else {"has_lost_data": False, "full_disks": ()}
@@ -146,8 +146,10 @@ class Installation:
         return machine
 
     def lose_all_machines(self) -> None:
-        """Destroy all machines and check the first guarantee: if `status` reported OK, one remote repository and its
-        key restore all data older than the RPO.
+        """Destroy all machines, recover the cluster and check the first guarantee.
+
+        If `status` reported OK, one remote repository and its private key must be enough to restore all data that is
+        older than the RPO.
         """
         self.site.wait_until("23:00")
         self.user.let_timers_fire(0)
@@ -190,8 +192,8 @@ class Installation:
             self.deploy()
 
     def _supply_api_server(self) -> None:
-        """Reinstall the separate API server from the user's own copy of its files, which `status` had reported as not
-        backed up.
+        """Reinstall the API server on its separate machine. `status` reported that the API server's files are not
+        backed up, so the user has kept a copy of them.
         """
         require(
             self.user.keeps_keys_elsewhere or not self.setup.is_encrypted,

@@ -10,8 +10,10 @@ from tests.support.referee.hearing import CONSOLE_PAGE
 
 
 class LifeStage:
-    """The referee's interface to a lifecycle test. `doctor` skips the clock check because only backstay uses the
-    simulated clock, and the stall check because it depends on the test machine.
+    """The referee's interface to a lifecycle test.
+
+    `doctor` runs without two checks. The clock check is skipped because only backstay uses the simulated clock. The
+    stall check is skipped because its result depends on the test machine.
     """
 
     doctor = "sudo backstay doctor --skip clock,stalls"

@@ -196,8 +196,9 @@ class User:
         return screen
 
     def paste_advice(self) -> None:
-        """Repeatedly run the first corrective command that the alarms suggest. Stop when none is left, or when a
-        suggestion repeats and the alarm must wait for the next scheduled run.
+        """Repeatedly run the first corrective command that `status` or `doctor` suggests, until none is left.
+
+        Also stop if a suggestion repeats, because the alarm may not clear until the next scheduled run.
         """
         pasted: list[tuple[Machine, str]] = []
         while advice := [(machine, line) for machine, screen in self.find_alarms() for line in _advice_in(screen)]:

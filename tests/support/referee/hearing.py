@@ -23,8 +23,8 @@ class Stage(Protocol):
     doctor: str
     """The `doctor` command line, including the scenario's options."""
     excused: tuple[str, ...]
-    """The error codes to tolerate because they only reflect something that the test environment does not have, such as
-    an API server.
+    """The error codes to tolerate because they are caused by a limitation of the test environment, such as a missing
+    API server.
     """
 
     def now(self) -> datetime:

@@ -39,7 +39,7 @@ _CHANGES = re.compile(rf"Changes were last archived {_AGE} ago")
 _UNITS = {"s": "seconds", "min": "minutes", "h": "hours", "day": "days", "days": "days"}
 _HOST = re.compile(r"\bcp\d+\b")
 _SLACK = timedelta(minutes=1)
-"""The tolerance for the delay between when the test and the command read the clock."""
+"""The tolerance for time comparisons, because the test and the command read the clock at slightly different moments."""
 
 
 def false_sentences(said: Statement, truth: Truth) -> list[str]:

@@ -56,8 +56,8 @@ def damaged(name: str) -> bytes:
 
 
 def expectation(name: str) -> dict[str, Any]:
-    """Return the results that etcd reported for the snapshot or data directory `name`. For a directory name alone, such
-    as `damaged`, return its entire expectations file.
+    """Return the results that etcd reported for the snapshot or data directory `name`. If `name` is a whole group, such
+    as `damaged`, return the entire expectations file of that group.
     """
     own = ROOT / f"{name}.expect.json"
     if own.exists():

@@ -1,5 +1,6 @@
-"""Generates the golden alert silence and the golden operations record entries for operator actions:
-`python -m tests.support.samples.golden_audit`.
+"""Generates golden data for an alert silence and for the operator actions in the operations record.
+
+python -m tests.support.samples.golden_audit
 """
 
 import tarfile

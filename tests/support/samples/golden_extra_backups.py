@@ -1,5 +1,5 @@
-"""Generates golden data for the state that two hosts store about deleted namespaces, and for a manually started etcd.
-See tests/data/hosts/README.md.
+"""Generates golden data for two features: the state that two hosts keep about deleted namespaces, and the saved command
+line of a manually started etcd. See tests/data/hosts/README.md.
 
 Run this with the release whose output is to be recorded:
 

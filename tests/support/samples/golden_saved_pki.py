@@ -1,5 +1,5 @@
-"""Generates golden data for a host on which `recover --pki restore` has replaced a new installation. See
-tests/data/recover/README.md.
+"""Generates golden data for a reinstalled host on which `recover --pki restore` has replaced the new keys and
+certificates with those from the backup. See tests/data/recover/README.md.
 
 Run this with the release whose output is to be recorded:
 

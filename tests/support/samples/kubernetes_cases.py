@@ -60,8 +60,10 @@ class Case:
         return not self.name.endswith("-raw")
 
     def is_compared(self, line: dict[str, Any]) -> bool:
-        """Check whether backstay's JSON for this object must match the API server's. Random objects stored in versions
-        that are not served are excluded.
+        """Check whether backstay's JSON for this object must match the API server's.
+
+        Objects without recorded JSON are not compared. Neither are randomly generated objects that are stored in an API
+        version that is not served, except for CRDs.
         """
         is_converted = "not served" in line.get("note", "") and line["storedKind"] != "CustomResourceDefinition"
         return line["json"] is not None and (self.is_real or not is_converted)
@@ -75,8 +77,10 @@ class Case:
         return found
 
     def excepted(self, key: str) -> set[str]:
-        """Return the JSON paths that may differ for `key`: fields that the server changes in random objects, or a
-        default that depends on an alpha feature gate.
+        """Return the JSON paths that may differ for `key`.
+
+        For randomly generated objects, these are the fields that the API server changes. For real objects, the only
+        such field has a default that depends on an alpha feature gate.
         """
         return {".spec.containers[].resizePolicy"} if self.is_real else self._excepted.get(key, set())
 

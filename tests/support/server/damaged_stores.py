@@ -57,8 +57,8 @@ def pages_of_records(data: bytes) -> dict[bytes, set[int]]:
 
 
 def silent_pages(data: bytes) -> set[int]:
-    """Return the pages whose corruption cannot be detected, because they contain only a leaf's last value or the final
-    few bytes of it.
+    """Return the pages whose corruption cannot be detected. Such a page holds only the last value of a leaf, or the
+    final few bytes of that value.
     """
     bucket = open_database(data).bucket(schema.KEY)
     assert bucket is not None

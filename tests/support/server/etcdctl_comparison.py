@@ -1,4 +1,4 @@
-"""Compares etcdctl's output against a real etcd and against `backstay serve`."""
+"""Runs the same etcdctl commands against a real etcd and `backstay serve`, and compares the output."""
 
 import re
 from collections.abc import Sequence

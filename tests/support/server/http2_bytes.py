@@ -1,4 +1,6 @@
-"""Builds raw HTTP/2 frames and HPACK header fields, to simulate clients that a normal library cannot produce."""
+"""Builds raw HTTP/2 frames and HPACK header fields, so that tests can send traffic that a normal client library would
+not produce.
+"""
 
 from backstay.server.grpcio.http2_guard import _codes
 

@@ -118,7 +118,9 @@ class Killed:
 
 
 def kill_again_and_again(peer: Peer, place: Path, rounds: int, seed: int) -> None:
-    """Run `rounds` rounds that each kill the server at a random time and during both kinds of checkpoint."""
+    """Kill the server three times in each of `rounds` rounds: at a random time, while a checkpoint appends to the
+    database file, and while a defragmentation rebuilds it.
+    """
     killed = Killed(peer, place, seed)
     for _ in range(rounds):
         killed.at_any_moment()

@@ -32,7 +32,8 @@ from tests.support.harness.peers import Tool
 READY_SECONDS = 30.0
 POLL_SECONDS = 0.02
 PORT_ATTEMPTS = 5
-# This user exists on every Unix; `nobody` is treated as locked on systems where systemd provides that account.
+# The `daemon` account exists on every Unix system. `nobody` is unsuitable because it is treated as locked where systemd
+# provides it.
 OTHER_USER = "daemon"
 
 
@@ -318,10 +319,10 @@ class AzureServer(LoopbackServer):
 
 
 class SftpServer(LoopbackServer):
-    """An SFTP server for one user and one key. It runs as the current user, or as `daemon` if the tests run as root.
+    """An SFTP server for one user and one key.
 
-    When run as root, sshd requires a system account and directory, so it is run unprivileged instead. All of its files
-    are copied to a directory that this user can access.
+    It runs as the current user, or as `daemon` if the tests run as root, because an sshd running as root would need a
+    system account and directory. Its files are copied to a directory that the server's user can access.
     """
 
     def __init__(self, tool: Tool, base: Path) -> None:

@@ -1,9 +1,9 @@
-"""Local mocks of the AWS KMS Encrypt and Decrypt calls, and of Vault's Transit engine for when the real one is
-unavailable.
+"""Local mocks of two key management services: AWS KMS (the Encrypt and Decrypt calls) and Vault's Transit engine. The
+Vault mock is for use when the real engine is unavailable.
 
-Both keep AES-256-GCM keys in memory and bind each ciphertext to its context, as the real services document.
-`AwsKmsStandIn` recomputes the signature that botocore produced to check that a request is signed for the correct region
-and service. Each mock logs its calls in `requests`.
+Both keep AES-256-GCM keys in memory and bind each ciphertext to its context, as the real services do. `AwsKmsStandIn`
+also recomputes botocore's signature, to check that each request is signed for the correct region and service. Both
+mocks log authenticated calls in `requests`.
 """
 
 import base64

@@ -1,6 +1,4 @@
-"""An in-memory blob store for tests and for planning without a disk. It implements the full `BlobStore` contract except
-durability.
-"""
+"""An in-memory blob store for tests. It implements the full `BlobStore` contract except durability."""
 
 import threading
 from collections.abc import Sequence

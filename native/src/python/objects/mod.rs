@@ -64,7 +64,8 @@ impl MessageDecoder {
         self.plans[plan] = Plan::new(steps, template, structs, finish);
     }
 
-    /// Registers `plan` for stored values that start with the type header `head`.
+    /// Registers `plan` for stored values that start with the type header `head`. Does nothing once `MOST_TYPES` types
+    /// are registered.
     fn remember(&mut self, head: Vec<u8>, plan: usize) {
         if self.types.len() < MOST_TYPES {
             self.types.insert(head, plan);

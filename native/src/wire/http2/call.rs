@@ -10,8 +10,8 @@ use bytes::Bytes;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// The per-call overhead in bytes that counts towards the memory limit for incomplete requests, in addition to the
-/// call's data.
+/// The fixed overhead of a call in bytes. It is added to the size of the call's data when enforcing the memory limit
+/// for incomplete requests.
 pub(super) const CALL_BYTES: usize = 512;
 
 /// The state of one HTTP/2 stream.
@@ -57,7 +57,7 @@ impl Call {
 /// The receive state of a call.
 #[derive(Debug)]
 pub(super) enum RequestState {
-    /// The call's single request message has not been fully received.
+    /// The call's single request message is still being received, or the call has been postponed (see `backpressure`).
     Incomplete(CallStart, Deframer),
     /// The request has been fully received. Contains the call ID if Python can defer the response.
     Complete(Option<u64>),
@@ -100,7 +100,7 @@ pub(super) struct Sending {
     pub unfinished: usize,
     /// The total size of `messages` in bytes.
     pub waiting: usize,
-    /// For a unary call whose response could not be sent immediately, the response size plus `CALL_BYTES`.
+    /// The size of a unary response plus `CALL_BYTES`, if the response could not be sent immediately. Otherwise 0.
     pub undelivered: usize,
     /// The status to send after the last message.
     pub end: Option<Status>,

@@ -1,4 +1,4 @@
-//! HTTP/2 conformance tests, with one case for each RFC 9113 rule that a client can violate. Run
+//! HTTP/2 conformance tests. Each case covers one RFC 9113 rule that a client can violate. Run
 //! `python -m bench.protocol.h2spec` for more extensive checks.
 
 use super::frame::{

@@ -17,8 +17,8 @@ use crate::wire::lock::lock;
 use std::cell::RefCell;
 use std::time::Duration;
 
-/// The limits on accesses to open calls and on bytes of memory, per byte sent by the client. Any work that scales with
-/// the number of open streams exceeds the access limit.
+/// The cost limits for each byte that the client sends: the number of accesses to open calls, and the memory used in
+/// bytes. Any work that scales with the number of open streams exceeds the access limit.
 const MOST_VISITS: usize = 3;
 const MOST_MEMORY: usize = 2000;
 /// The minimum number of bytes that a step must send for its cost to be checked, because a single frame may complete
@@ -112,8 +112,8 @@ fn changed(chance: &mut Chance, recipe: &Recipe) -> Recipe {
     recipe
 }
 
-/// Appends the frames for one step. `indexed` tracks the method whose path the previous call added to the HPACK dynamic
-/// table.
+/// Appends the frames for one step. `indexed` records the method of the previous call, whose path is then already in
+/// the HPACK dynamic table.
 fn write(out: &mut Vec<u8>, step: Step, stream: &mut u32, indexed: &mut Option<usize>) {
     let open = |out: &mut Vec<u8>, stream: &mut u32, flags: u8, block: &[u8]| {
         *stream += 2;
@@ -258,7 +258,7 @@ fn no_client_costs_much_for_each_byte() {
         let (slow, large) = &mut *kept.borrow_mut();
         let from = if chance.is_one_in(2) { &*slow } else { &*large };
         let known = from.any(&mut chance);
-        // `fuzz::repeat` increments the seed by two.
+        // The seed is halved because `fuzz::repeat` increments it by two.
         let recipe = match seed / 2 % 2 {
             0 => fresh(&mut chance, (seed / 4) as usize % KINDS),
             _ => changed(&mut chance, &known),

@@ -18,8 +18,8 @@ use crate::wire::stream_events;
 use bytes::Bytes;
 use std::time::Instant;
 
-/// The error message length in bytes that is always allowed. Longer messages are truncated to the size of the request
-/// to prevent traffic amplification.
+/// The length in bytes up to which an error message is never truncated. A longer message is limited to the size of the
+/// request's header block, to prevent traffic amplification.
 const SHORT_MESSAGE: usize = 256;
 /// The maximum number of concurrent non-gRPC requests per client. Each request uses two file descriptors.
 const HTTP_REQUESTS: usize = 100;
@@ -203,7 +203,8 @@ impl Session {
         }
     }
 
-    /// Decodes Range and Put requests so that they can be passed to Python as tuples. Other requests are left encoded.
+    /// Decodes Range and Put requests so that they can be passed to Python as tuples. Other requests are left encoded,
+    /// as is any Range request that `read_range` cannot represent as a tuple.
     fn decode(&self, kind: Kind, message: Bytes) -> Result<Request, Status> {
         let tuple = match kind {
             Kind::Put => read_put(&message).map(|put| Some(Request::Put(put))),
@@ -253,7 +254,7 @@ impl Session {
         self.update_window(stream);
     }
 
-    /// Retries the streams that `read_messages` paused, oldest first.
+    /// Retries up to `RESUMED` of the streams that `read_messages` paused, oldest first.
     pub(super) fn resume(&mut self) {
         for _ in 0..RESUMED.min(self.paused.len()) {
             let Some(stream) = self.paused.pop_front() else {
@@ -267,8 +268,8 @@ impl Session {
         self.pass_on();
     }
 
-    /// Rejects incomplete requests that have not received data since the previous check. A stream that is idle between
-    /// messages is not considered stalled.
+    /// Rejects incomplete and postponed requests that have not received data since the previous check. A stream that is
+    /// paused, or idle between messages, is not considered stalled.
     pub(super) fn end_stalled_requests(&mut self) {
         let mut stalled = Vec::new();
         for (stream, call) in &mut self.calls {
@@ -295,7 +296,7 @@ impl Session {
         self.pass_on();
     }
 
-    /// Rejects a call whose request has not been fully received.
+    /// Rejects a call whose request is incomplete or has been postponed.
     pub(super) fn refuse_incomplete(&mut self, stream: u32, status: Status) {
         let Some(call) = self.calls.get(&stream) else {
             return;

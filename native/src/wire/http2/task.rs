@@ -23,7 +23,7 @@ use tokio::time::{Sleep, sleep, timeout};
 const READ_BYTES: usize = 64 << 10;
 /// The maximum number of consecutive reads before yielding to other connections.
 const READS: usize = 4;
-/// The delay before a session tries to read again while the request handler is overloaded.
+/// The delay before a session tries to read again after pausing because of backpressure.
 const PAUSE: Duration = Duration::from_millis(5);
 /// The interval between checks for stalled requests. An incomplete request is rejected after receiving no data for one
 /// to two intervals.
@@ -36,7 +36,7 @@ thread_local! {
     static BUFFER: RefCell<Vec<u8>> = RefCell::new(vec![0; READ_BYTES]);
 }
 
-/// Serves a connection until the client disconnects or violates the protocol, or the server stops.
+/// Serves a connection until the client disconnects, times out or violates the protocol, or until the server stops.
 pub async fn serve(
     shared: &Arc<Shared>,
     sessions: &Sessions,

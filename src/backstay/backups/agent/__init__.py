@@ -2,7 +2,7 @@
 
     scheduler        takes backups when they are due
     own_maintenance  runs restore tests and pruning on the same host, without a private key
-    alerts           alerts on failures, using `troubles` and `alert_delivery`
+    alerts           alerts on failures, using `run_problems` and `alert_delivery`
     problems         represents the problems that a scheduled run encountered
     maintainer       verifies backups, merges data files and deletes expired backups
     status           assesses overall backup health; `last_verdict` caches the result

@@ -16,8 +16,8 @@ lazy from backstay.text.file_references import referenced_file
 
 
 class Unresolved(NamedTuple):
-    """A referenced file from which no receiver could be read. `is_denied` indicates a permission error, so the file may
-    still be valid when read as root.
+    """A failure to read an alert receiver from a referenced file. `is_denied` indicates a permission error, in which
+    case the file may still be valid when read as root.
     """
 
     file: Path

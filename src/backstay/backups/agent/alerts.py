@@ -40,8 +40,8 @@ resend them and deduplicates the repeats.
 
 @dataclass(frozen=True, slots=True)
 class Topic:
-    """A category of alerts. `name` is the alert name in Alertmanager, and `patience` is how long a problem must persist
-    before the alert is sent.
+    """A category of alerts. `name` is the alert name in Alertmanager, and `grace_period` is how long a problem must
+    persist before the alert is sent.
 
     The `failing` and `ok` titles have a placeholder for the cluster name, and `ok_text` has one for the host name.
     """
@@ -166,7 +166,9 @@ TOPICS = tuple(_FILES)
 @dataclass(frozen=True, slots=True)
 class LastAlert:
     """The stored state of an alert. `codes` and `time` describe the last message sent. `present` holds the current
-    problems, `since` is when they began, and `checked` is the time of the last check.
+    problems, and `since` is when they began.
+
+    `checked` is the time of the last check. It is recorded only for `ETCD` and for topics that have a grace period.
     """
 
     codes: tuple[str, ...] = ()
@@ -186,7 +188,9 @@ def due_message(
     topic: Topic = BACKUPS,
     remind_after: timedelta = REMIND_AFTER,
 ) -> Message | None:
-    """Return the firing, reminder or resolved message that is due for `trouble`, or None if no message is due."""
+    """Return the message that is due for `problem_set`: a new alert, a reminder or a resolution. Returns None if no
+    message is due.
+    """
     if not problem_set.codes:
         return _last_message(cluster, problem_set, topic) if last.codes else None
     is_known = set(problem_set.codes) == set(last.codes)
@@ -225,7 +229,7 @@ def further_alert_file(state: Path, cluster: str, topic: Topic, receiver: Receiv
 
 
 def open_problems(state: Path, cluster: str, topics: Iterable[Topic]) -> list[Problem]:
-    """Return the unresolved problems that this host has recorded for a cluster."""
+    """Return the unresolved problems that this host has recorded for a cluster under `topics`."""
     return [problem for topic in topics for problem in read_alert(alert_file(state, cluster, topic)).present.problems]
 
 
@@ -238,7 +242,9 @@ def read_etcd_health(state: Path, cluster: str) -> EtcdHealth | None:
 
 
 def sent_alerts(state: Path, cluster: str) -> list[str]:
-    """Return the unresolved alerts that this host has sent, as strings that can be compared between hosts."""
+    """Return the unresolved backup alerts that this host has sent, as strings that can be compared between hosts. etcd
+    health alerts are not included.
+    """
     return [f"{topic.name} {code}" for topic in TOPICS for code in read_alert(alert_file(state, cluster, topic)).codes]
 
 
@@ -259,7 +265,7 @@ def _topic_file(directory: ClusterDirectory, topic: Topic) -> Path:
 
 
 class Alarm:
-    """The sender of alerts for one topic, cluster and `receiver`. Its state is persisted in `file`.
+    """Sends the alerts for one topic and cluster to `receiver`, and persists their state in `file`.
 
     If there is no receiver, the state is still recorded for `status` and the metrics.
     """
@@ -277,7 +283,7 @@ class Alarm:
         return read_alert(self._file)
 
     def note(self, problem_set: ProblemSet, now: datetime, sent_elsewhere: Collection[str] = ()) -> LastAlert:
-        """Record the current problems for the next call to `tell`. Returns the new state even if it could not be saved."""
+        """Record the current problems for the next call to `send`. Returns the new state even if it could not be saved."""
         before = self.last
         present = problem_set.after(before.present)
         since = (min(before.since or now, now)) if present.codes else None
@@ -304,7 +310,7 @@ class Alarm:
         sent_elsewhere: Collection[str] = (),
         is_silenced: Callable[[], bool] = lambda: False,
     ) -> bool:
-        """Send an alert message if one is due, and return whether it was sent. Pass None for `trouble` to use the
+        """Send an alert message if one is due, and return whether it was sent. Pass None for `problem_set` to use the
         stored state.
 
         `is_alone` is false if another cluster with the same receiver has an open alert. `is_silenced` is called only if

@@ -26,7 +26,7 @@ class Reader(NamedTuple):
     """A recipient or host that could read the backups in `repositories` from `since` to `until`. `until` is None if
     access has not ended.
 
-    A recipient can decrypt the backups, whereas a host can decrypt only its own recent backups.
+    A recipient can decrypt all backups, whereas a host can decrypt only its own recent backups.
     """
 
     name: str

@@ -28,8 +28,8 @@ NEVER_USED = "off-1"
 
 
 class AuthChange(NamedTuple):
-    """A change to etcd's users or roles. Backups taken at or after `noticed` contain it. `saved_until` is the last time
-    at which etcd was known to match the backed-up users and roles.
+    """A change to etcd's users or roles. Backups taken at or after `noticed` contain the change. `saved_until` is the
+    last time at which the users and roles in etcd were known to match those in the backups.
     """
 
     noticed: datetime
@@ -42,8 +42,8 @@ class AuthChange(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AuthMemory:
-    """The `state` of etcd's users and roles as of this host's last check, at time `checked`. See `AuthChange` for
-    `noticed` and `saved_until`.
+    """What this host knows about etcd's users and roles. `state` is the auth state that etcd reported at the time
+    `checked`. See `AuthChange` for `noticed` and `saved_until`.
     """
 
     state: str
@@ -79,7 +79,11 @@ def observed(before: AuthMemory | None, state: str, now: datetime) -> AuthMemory
 
 
 def unsaved_change(own: AuthChange | None, entries: Sequence[Entry], newest: datetime | None) -> AuthChange | None:
-    """Return an auth change, detected by this host or logged by another, that the `newest` backup does not contain, or None."""
+    """Return a change to etcd's users or roles that the `newest` backup does not contain. The change may have been
+    detected by this host or logged by another host.
+
+    Returns None if there is no such change, or if there is no backup yet.
+    """
     recorded = (AuthChange(entry.auth_changed, entry.auth_saved) for entry in entries if entry.auth_changed is not None)
     changes = (change for change in (own, *recorded) if change is not None)
     return next((change for change in changes if newest is not None and not change.is_saved_by(newest)), None)

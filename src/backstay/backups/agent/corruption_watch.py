@@ -34,8 +34,8 @@ from backstay.text.typed_json import from_json, to_json
 lazy from backstay.repository.lineage.point_states import as_stored
 
 _PAUSE = timedelta(minutes=30)
-"""The interval between checks of a repository. It does not apply to local directories that every scheduled run already
-opens for the change archive.
+"""The interval between checks of a repository. Local directories that are used for the change archive are checked on
+every scheduled run instead, unless the last check failed.
 """
 _WAIT_SECONDS = 20.0
 _MOST_FILES = 16
@@ -147,7 +147,9 @@ def _newest_backup(repository: Repository, lineage: str) -> Manifest | None:
 
 
 def _missing_files(repository: Repository, point: Manifest) -> list[str]:
-    """Return the names of a backup's essential files that are missing or have the wrong size."""
+    """Return the names of a backup's data files that are missing or have the wrong size, and of its lost key slots.
+    Only the `_MOST_FILES` largest essential data files are checked.
+    """
 
     def is_stored(run: RunReference) -> bool:
         try:
@@ -160,8 +162,8 @@ def _missing_files(repository: Repository, point: Manifest) -> list[str]:
 
 
 def _missing_key_slots(repository: Repository, point: Manifest) -> list[str]:
-    """Return the key slots of data keys that have lost all of their slots. A single missing slot is normal after a
-    recipient is removed.
+    """Return the names of the key slots for each data key whose slots are all missing. A single missing slot is normal
+    after a recipient is removed.
     """
     directories = {slot.name.rpartition("/")[0] for slot in point.slots}
     empty = {directory for directory in directories if not any(repository.store.list(f"{directory}/"))}
@@ -169,8 +171,8 @@ def _missing_key_slots(repository: Repository, point: Manifest) -> list[str]:
 
 
 def _report_missing_files(repository: Repository, backup: str) -> None:
-    """Record a corruption report for each missing file that a restore needs. The catalogue is read to check whether a
-    merged file has replaced it.
+    """Record a corruption report for each of the backup's files that `_missing_files` finds. The catalogue is read
+    first because a missing file may have been replaced by a merged file.
     """
     points = [point for point in read_catalogue(repository).points if point.id == backup]
     sizes = {blob.name: blob.size for blob in repository.store.list(RUNS)}

@@ -40,10 +40,11 @@ def is_deferrable(problem: Problem, *, has_outage: bool) -> bool:
 def during_silence(
     problem_set: ProblemSet, sent: Collection[str], *, has_outage: bool, repeats: bool
 ) -> ProblemSet | None:
-    """Return the subset of `trouble` to alert on during a silence, or None if no message should be sent.
+    """Return the subset of `problem_set` to alert on during a silence, or None if no message should be sent.
 
-    A silence does not resolve alerts, so problems that were already `sent` are kept. Their reminders are deferred
-    unless `repeats` is true, meaning that the receiver resolves alerts that are not resent.
+    A silence does not resolve alerts, so problems that were already `sent` are kept. If all problems can be deferred,
+    their reminders are deferred too, unless `repeats` is true. Set `repeats` for a receiver that resolves alerts when
+    they are not resent.
     """
     deferrable = [problem for problem in problem_set.problems if is_deferrable(problem, has_outage=has_outage)]
     if not deferrable:

@@ -1,5 +1,5 @@
-"""Claims that ensure that only one host takes an extra backup or sends a deletion notice. Storage errors are propagated
-to the caller.
+"""Coordinate hosts through claims in the repository, so that only one host takes an extra backup or sends a deletion
+notice. Storage errors are propagated to the caller.
 """
 
 from collections.abc import Mapping
@@ -11,8 +11,9 @@ from backstay.repository.notes.turns import TurnNotes
 
 
 def claim_extra_backup(copy: RepositoryCopy, after: datetime, now: datetime, max_wait: timedelta) -> str:
-    """Claim the extra backup that follows the backup taken at `after`. Returns the name of the host that already holds
-    the claim, or an empty string.
+    """Claim the task of taking the next extra backup after the one taken at `after`.
+
+    If another host claimed it less than `max_wait` ago, return that host's name. Otherwise, return an empty string.
     """
     with copy.opened() as repository:
         hosts = len(repository.trust.writers)

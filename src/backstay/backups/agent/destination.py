@@ -203,7 +203,9 @@ class CopyState:
     corrupt_times: tuple[datetime, ...]
     """The times of the corrupt backups that are newer than the last intact backup, oldest first."""
     overdue: int
-    """The number of backups that expired days ago, counted only if no backup has been deleted since."""
+    """The number of backups that expired days ago but still exist. It is zero if any backup has been deleted since they
+    expired.
+    """
     is_encrypted: bool
     key_used: datetime | None
     """When a private key last decrypted a backup on this host or passed `recipient test` on any host."""
@@ -214,9 +216,11 @@ class CopyState:
     breaks: tuple[Finding, ...]
     """Findings for history breaks (evidence of etcd data loss) that the operator has not yet resolved."""
     gaps: tuple[Finding, ...]
-    """Findings for backups that were never checked for data loss against a later backup, even though backups continued."""
+    """Findings for gaps in data loss detection: backups that were never compared with a later backup, although later
+    backups exist.
+    """
     future: tuple[tuple[str, datetime], ...]
-    """The name and time of each latest backup whose timestamp is in the future. These backups are excluded from
+    """The name and time of the last backups, if their timestamps are in the future. These backups are excluded from
     `newest` because their age is unknown.
     """
     left_behind: tuple[tuple[str, str], ...]

@@ -12,15 +12,15 @@ from backstay.backups.agent.objectives import Promised
 from backstay.policy.schedule import NextRun, Why, exposure, next_run
 
 OWN_REASONS = frozenset((Why.REQUESTED, Why.HISTORY, Why.KEYS, Why.AUTH, Why.ALERT))
-"""The reasons for which a host must take the backup itself, because another host's backup would not include this host's
-files or its revision history check.
+"""The reasons for a backup that this host cannot leave to another host. The other host's backup would not include this
+host's files or the result of its revision history check.
 """
 
 _JOINS_EARLY = 10
 """A destination that is due within a tenth of its interval is backed up early, together with the others."""
 _LONGER_WHILE_FRESH = 5
-"""The factor by which the retry delay is multiplied while another destination has a recent backup, which makes the
-retry less urgent.
+"""The factor that is applied to the retry delay while another destination has a recent backup. A retry is less urgent
+in that case.
 """
 
 
@@ -34,7 +34,7 @@ class Triggers:
     count as current.
     """
     changed_files: Collection[str] = ()
-    """The destinations whose last backup is missing a key file or manifest that now exists on the host."""
+    """The destinations whose last backup does not include a key file or static pod manifest that now exists on the host."""
     has_unsaved_auth: bool = False
     """Whether this host must back up a change to etcd's users or roles, which the change archive does not capture."""
     has_open_alert: bool = False

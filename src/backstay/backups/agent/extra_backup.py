@@ -47,12 +47,12 @@ type _OpenSource = Callable[[], AbstractContextManager[ReadCluster]]
 _log = logging.getLogger(__name__)
 
 _MAX_WAIT = timedelta(seconds=100)
-"""How long to wait for another host or for the change archive. With a check every two minutes, etcd still has the
-revision history after this delay.
+"""How long to wait for another host or for the change archive. Checks run every two minutes, so etcd has not yet
+compacted the revision history when the wait ends.
 """
 _SAME_RUN_WINDOW = timedelta(seconds=10)
-"""The time after this host's check within which another host's backup is assumed to have read the same revision
-history. The timers of all hosts fire at the same time.
+"""If another host's backup started within this time after this host's check, both are assumed to have seen the same
+revision history. This is common because the timers of all hosts fire at the same time.
 """
 _MOST_ATTEMPTS = 3
 
@@ -74,8 +74,10 @@ def unsaved_deletions(
 
 
 def archiving_copies(promised: Promised, copies: Sequence[RepositoryCopy]) -> Sequence[RepositoryCopy]:
-    """Return the repositories whose change archive makes an extra backup unnecessary. Timer-based archiving is on by
-    default, so it qualifies only if it retains data at least as long as an extra backup would.
+    """Return the repositories whose change archive makes an extra backup unnecessary.
+
+    Timer-based archiving is on by default, so enabling it must not shorten retention. Such an archive therefore
+    qualifies only if it keeps data at least as long as an extra backup is kept.
     """
     if promised.changes_kept is None:
         return copies if promised.has_archive else ()
@@ -84,7 +86,9 @@ def archiving_copies(promised: Promised, copies: Sequence[RepositoryCopy]) -> Se
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ExtraBackups:
-    """The handling of extra backups during one scheduled run. `locations` maps each destination name to its location."""
+    """Takes the extra backups that preserve deleted data, during one scheduled run. `locations` maps each destination
+    name to its location.
+    """
 
     watch: DeletionWatch
     promised: Promised
@@ -114,8 +118,8 @@ class ExtraBackups:
                 self._note_saved((one for one in sought if archived.has_change_after(one.revision or 0)), saved)
 
     def note_scheduled(self, outcomes: Iterable[CopyOutcome]) -> None:
-        """Mark mass deletions as handled by a scheduled backup. A backup taken after the deletion was detected has
-        already counted the keys, so no extra backup is needed for that.
+        """Mark mass deletions as handled by a scheduled backup. A mass deletion needs a backup so that the remaining
+        keys are counted, and a scheduled backup taken after its detection has already counted them.
         """
         massive = [one for one in self._waiting if one.massive_at and (one.saved or one.key == MANY_KEYS)]
         for copy in outcomes:
@@ -241,8 +245,8 @@ class ExtraBackups:
         self.watch.log = replace(self.watch.log, extra_backups=tuple(time.timestamp() for time in times))
 
     def _note_saved(self, deletions: Iterable[Deletion], saved: SavedState, time: datetime | None = None) -> None:
-        """Record that `saved` holds the data from before `deletions`. `time` is the time of a backup that another host
-        may have taken before this host detected them.
+        """Record that `saved` holds the data from before `deletions`. `time` is when the backup was taken. If another
+        host took the backup, that may be before this host detected the deletions.
         """
         self.watch.update([_with_state(deletion, saved, time) for deletion in self.watch.present(deletions)])
 

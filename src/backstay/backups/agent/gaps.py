@@ -60,7 +60,7 @@ class Promises:
 
     def rpos(self, repository: str = "") -> list[tuple[datetime, timedelta | None]]:
         """Return the RPO history of the cluster, or of one repository, as (effective time, RPO) pairs. The RPO is None
-        for periods in which the repository was not configured.
+        for periods in which the cluster was retired or the repository was not configured.
         """
 
         def rpo_of(promise: Promise) -> timedelta | None:

@@ -63,7 +63,7 @@ class CopyMemory:
     has_failed_drill: bool = False
     """Whether the last restore test on this host failed."""
     wasted_since: datetime | None = None
-    """The start of the current streak of attempts that were killed or that failed after reading the cluster. An
+    """The time since which every backup attempt has either been killed or failed after reading the cluster. An
     unreachable destination does not count because no snapshot is taken.
     """
 
@@ -93,8 +93,8 @@ class CopyMemory:
         )
 
     def without_corrupt(self, last_good: datetime | None, corrupt: Sequence[datetime]) -> CopyMemory:
-        """Replace the runs that produced the `corrupt` backups after `last_good` with a single failed run, which makes
-        a retry due.
+        """Return the state after discovering that the backups taken at the `corrupt` times, which follow `last_good`,
+        are corrupt. Their runs are replaced with a single failed run so that a retry becomes due.
 
         One corrupt file can affect many incremental backups, so the backoff increases only if the replacement backup is
         also corrupt.
@@ -115,8 +115,8 @@ class CopyMemory:
         return replace(memory, problem=self.problem or CORRUPT, wasted_since=wasted_since)
 
     def _runs_without(self, dropped: Sequence[Run], last_good: datetime | None) -> list[Run]:
-        """Return the runs that are not in `dropped`, adding a run for `last_good` if necessary. Earlier corruption is
-        discarded if several backups have followed it.
+        """Return the runs that are not in `dropped`, adding a run for `last_good` if necessary. If several runs are
+        dropped, the runs that were previously marked as corrupt are omitted too.
         """
         runs = [run for run in self.runs if run not in dropped and (len(dropped) <= 1 or run.problem != CORRUPT)]
         if last_good is not None and not any(run.good and run.started >= last_good for run in runs):
@@ -166,7 +166,7 @@ class RunMemory:
     manifest_missed: datetime | None = None
     """When a scheduled run first noticed that a static pod manifest was missing."""
     maintainer_wasted_since: datetime | None = None
-    """The start of the current streak of maintenance runs that were killed or whose restore test was unsuccessful."""
+    """The time since which every maintenance run has either been killed or had an unsuccessful restore test."""
     maintainer_began: datetime | None = None
     """The start time of the last maintenance run."""
     unfinished_drill: datetime | None = None

@@ -12,7 +12,7 @@ from backstay.findings.backup_contents import BACKUP_DIVERGED
 def assessment_findings(
     cluster: str, states: Sequence[CopyState], reports: Mapping[str, AssessmentReport], reported: Sequence[Finding]
 ) -> list[Finding]:
-    """Return the assessment warnings, deduplicated across destinations and excluding findings that are already in `told`."""
+    """Return the assessment warnings, deduplicated across destinations. Findings that are already in `reported` are omitted."""
     found = {
         (finding.code, finding.subject): finding
         for state in states
@@ -25,8 +25,8 @@ def assessment_findings(
 def divergence_findings(
     cluster: str, states: Sequence[CopyState], reports: Mapping[str, AssessmentReport], differences: Mapping[str, float]
 ) -> list[Finding]:
-    """Return a warning for each member that was the source of a destination's last backup and has since been found
-    inconsistent with the other members.
+    """Warn if a destination's last backup was taken from a member that was later found to be inconsistent with the
+    other members. Returns one warning per member.
 
     `differences` maps each member to the last time it was inconsistent. The backup may be affected because it is not
     known when the inconsistency began.

@@ -1,5 +1,5 @@
-"""Cache the last backup status that `backstay run` computed on this host, so that an idle run can export its problems
-without querying storage.
+"""Cache the last backup status that `backstay run` computed on this host. When no backup is due, a run can then export
+the known problems as metrics without querying storage.
 """
 
 import contextlib
@@ -32,7 +32,7 @@ class LastVerdict:
 
 
 def is_outdated(last: LastVerdict | None, basis: str, promised: Promised, now: datetime) -> bool:
-    """Check whether the cached status is stale, so that an idle run must query the repositories."""
+    """Check whether the cached status is stale. If it is, the repositories must be queried even when no backup is due."""
     if last is None or last.basis != basis or last.time > now:
         return True
     return now - last.time >= (
@@ -65,8 +65,10 @@ def entry_of(status: ClusterStatus, promise: Promise, *, is_outage: bool = False
 
 
 def is_news(entry: Entry, recorded: Entry) -> bool:
-    """Check whether `entry` should be written to the audit log, either because the status has changed or because other
-    hosts will soon treat `recorded` as expired.
+    """Check whether `entry` should be written to the audit log, given that `recorded` was the last entry written.
+
+    An entry is written when the status has changed, and otherwise once a day. During an outage, or while a problem has
+    a recorded cause, entries are written more often so that other hosts do not treat the last one as expired.
     """
     assert entry.promise is not None
     if (entry.promise, set(entry.troubles), entry.outage) != (

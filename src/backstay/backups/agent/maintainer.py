@@ -130,8 +130,8 @@ def pause_end(memory: RunMemory, now: datetime) -> datetime | None:
     """Return the end of the maintenance backoff, or None if maintenance may run now. The backoff prevents a persistent
     fault from causing constant load.
 
-    The delay equals the time for which the fault has lasted. Short delays are ignored so that an operator who reruns
-    the command a few times does not have to wait.
+    The delay equals the time for which the fault has lasted, up to one day. Short delays are ignored so that an
+    operator who reruns the command a few times does not have to wait.
     """
     began = memory.maintainer_began
     if memory.maintainer_wasted_since is None or began is None:

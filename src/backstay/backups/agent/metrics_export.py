@@ -1,8 +1,8 @@
 """Publish metrics to a file for node_exporter's textfile collector, or to a Pushgateway.
 
-Export errors never cause a backup run to fail. The file is replaced atomically. A push replaces all metrics in its
-group (cluster and role), unless the agent does not know the last success of every destination, in which case only the
-pushed metrics are replaced.
+Export errors never cause a backup run to fail. The file is replaced atomically. A push normally replaces all metrics in
+its group (cluster and role). If the agent does not know the last success of every destination, only the pushed metrics
+are replaced.
 """
 
 import os

@@ -70,7 +70,9 @@ class Promised:
     """
 
     def scheduled(self, copy: str, last: datetime) -> datetime:
-        """Return the time in the cron schedule of a destination's next backup, given that the previous one was taken at `last`."""
+        """Return the time of a destination's next backup according to the cron schedule. `last` is the time of its
+        previous backup.
+        """
         assert self.schedule is not None
         is_slower = self.every_of(copy) > self.every
         return self.schedule.after(last + self.every_of(copy) - self.every / 2 if is_slower else last)

@@ -1,9 +1,9 @@
-"""Maintenance performed by the agent itself when `maintain = true`, even though it cannot decrypt backups from previous
-days (decision 0063).
+"""Maintenance that the agent performs itself when `maintain = true`. It works even though the agent cannot decrypt
+backups from previous days (decision 0063).
 
 1. Once a day, on one host, restore the new backup and start a real etcd from it.
-2. Mark expired backups for deletion, if verification of the new backup was deferred to the restore test to avoid
-   reading it twice.
+2. Mark expired backups for deletion, if this step had to wait for the restore test. The test also verifies the new
+   backup, so that it is read only once.
 3. Prune the backups that were marked a day ago, unless the last restore test failed.
 
 Maintenance runs after the backups have been recorded and the snapshot has been deleted. Destinations are processed one
@@ -25,8 +25,8 @@ from backstay.runtime.clock import Clock
 from backstay.runtime.workers import outcome as result_of
 
 _EARLY = 5 / 6
-"""The fraction of a day after which a restore test is due again. A test is also due on each new UTC date, but two
-nightly backups can fall on the same date.
+"""The fraction of `rebuild_every` (normally a day) after which a restore test is due again. A test is also due on each
+new UTC date, but that rule alone is not enough because two nightly backups can fall on the same date.
 """
 
 

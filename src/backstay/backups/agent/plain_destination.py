@@ -88,8 +88,8 @@ class OpenPlainCopy:
         """Return the time of the cluster's newest backup.
 
         Backups that may belong to another cluster are ignored, because they could otherwise prevent this cluster from
-        being backed up. Returns None after a history break, since the newest backup may belong to a different revision
-        history.
+        being backed up. Returns None while a history break is unresolved, since the newest backup may belong to a
+        different revision history.
         """
         if warnings_among(self.breaks()):
             return None
@@ -174,8 +174,8 @@ class OpenPlainCopy:
             require_spare_room_for_file(directory, size, self._copy.retention, extra=extra, configured=locations)
 
     def _stale_file_at(self, revision: int) -> str:
-        """Return the name of the last backup if it is stale and has this revision, or an empty string. Stale backups
-        are retried often, so storing duplicates would fill the storage.
+        """Return the name of the last backup if it contains stale data at `revision`, or an empty string otherwise. A
+        backup with stale data is retried often, so storing every duplicate would fill the storage.
         """
         own = (held.file for held in examine(self._destination, self._cluster).backups if held.file.whose is Whose.OWN)
         last = max(own, key=lambda file: file.name, default=None)

@@ -23,8 +23,8 @@ class Problem:
     remedy: str = ""
     copy: str = ""
     suspected: str = ""
-    """For a suspected data loss, the name of the backup that was put on hold. Each such backup is a separate problem
-    and is alerted once.
+    """For a suspected data loss, the name of the backup that was put on hold. Each held backup is a separate problem
+    and triggers only one alert.
     """
     event: str = ""
     """The name of the event that caused the problem. Problems from the same event share one key and one message across

@@ -1,7 +1,7 @@
 """Queue the audit log entries that only a scheduled run can write: failures, plain-file backups and the overall status.
 
-The entries are sent to every repository because a failed repository may never come back. If it does, it receives the
-queued entries then.
+The entries are sent to every repository because a repository that has failed may never become available again. If it
+does, it receives the queued entries at that point.
 """
 
 import contextlib
@@ -23,14 +23,14 @@ from backstay.repository.record.events import record
 from backstay.runtime.workers import Workers
 
 _MOST_ENTRIES = 10_000
-"""The maximum number of queued entries per repository, which covers about two weeks of failed attempts. Older entries
-are dropped.
+"""The maximum number of queued entries per repository. This is enough for about two weeks of failed attempts. Older
+entries are dropped.
 """
 
 
 def entries_of_run(report: AgentReport, plain_copies: Sequence[str]) -> Iterator[Entry]:
-    """Yield audit log entries for a run's attempts, except for the backups and restore tests that the repositories have
-    already logged.
+    """Yield audit log entries for the backups and restore tests that a scheduled run attempted. Attempts that a
+    repository has already logged are omitted.
     """
     outcomes = {outcome.name: outcome for outcome in report.outcomes}
     for name in report.due:

@@ -30,8 +30,8 @@ from backstay.repository.record.segments import Record
 _ONE_EVENT = timedelta(hours=1)
 """The window within which entries from different repositories and hosts are treated as the same history break or recovery."""
 _SAME_RUN = timedelta(hours=1)
-"""The maximum time between a new repository's first backup and the entry that adds it to the policy. Both are written
-in the same run, in either order.
+"""The maximum time between a new repository's first backup and the audit log entry that adds the repository to the
+policy. The same scheduled run writes both, in either order.
 """
 _WITH_OWN_EVENT = frozenset(
     kind.code
@@ -215,7 +215,9 @@ def make_report(
 
 
 def with_recorded_problems(status: ClusterStatus, checked: Entry) -> ClusterStatus:
-    """Add the problems from the logged status entry `checked` to a `status` for which only the newest backups were read."""
+    """Add the problems from the logged status entry `checked` to `status`. This completes a status that was computed
+    from only the newest backups.
+    """
     present = {finding.code for finding in status.findings} | {RPO_BREACHED.code, NOTHING_SAVED.code}
     kinds = catalogue()
     findings = (
@@ -262,8 +264,8 @@ def _promised_names(promises: Promises, since: datetime, until: datetime) -> lis
 def _repository_spans(
     status: ClusterStatus, entries: Sequence[Entry], promises: Promises, period: Span, of_cluster: Sequence[Span]
 ) -> Iterator[tuple[str, Span]]:
-    """Yield the periods in which a required repository has a backup gap or no audit log while another repository was
-    backed up.
+    """Yield the backup gaps of each required repository, and the periods that its audit log does not cover. Periods
+    that affect the whole cluster are omitted.
 
     The repositories are taken from the policies in effect during the period, because a repository may have been removed
     since, or the user may have specified only one.
@@ -288,8 +290,8 @@ def _repository_spans(
 
 
 def _gaps_by_failures(name: str, entries: Sequence[Entry], now: datetime) -> Iterator[Span]:
-    """Infer the backup gaps of repository `name`, whose audit log was not read, from the logs of the other
-    repositories.
+    """Infer the backup gaps of repository `name` from the audit logs of the other repositories, because its own log was
+    not read.
 
     A gap begins at the last backup before a failed attempt and ends at the first status entry that reports no problem
     for that repository.
@@ -408,8 +410,10 @@ def _is_same_event(group: Sequence[Entry], entry: Entry) -> bool:
 
 
 def _current_problems(entries: Sequence[Entry]) -> Iterator[Event]:
-    """Yield an event for each problem in the status entries. An event lasts from the host's first entry with the
-    problem to its first entry without it, or to its last entry.
+    """Yield an event for each problem in the status entries, except for the problems in `_WITH_OWN_EVENT`.
+
+    An event begins when a host first reports the problem and ends with that host's next entry without it. If the
+    problem was never resolved, the event ends with the host's last entry.
     """
     verdicts = sorted((entry for entry in entries if entry.kind is Kind.VERDICT), key=lambda entry: entry.host)
     for host, own in groupby(verdicts, key=lambda entry: entry.host):

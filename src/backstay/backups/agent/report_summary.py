@@ -266,7 +266,9 @@ def _discarded_text(report: Report) -> str:
 
 
 def _unread(report: Report) -> list[str]:
-    """Return the required repositories that were not read under their configured names and have no backups in the audit log."""
+    """Return the required repositories for which the report has no data. These repositories were not read under their
+    configured names, and the audit log does not list any of their backups.
+    """
     known = {copy.name for copy in report.status.copies} | {entry.repository for entry in report.succeeded(Kind.BACKUP)}
     return [name for name in report.repositories if name not in known]
 

@@ -112,8 +112,8 @@ class RepositoryCopy:
     """A configured repository destination.
 
     `opened` opens the repository, with or without private keys. `within` is the maximum time for which a backup may go
-    unverified. If `others` is not empty, a backup is deleted only if one of those repositories also has it or if it is
-    older than `promised`.
+    unverified. If `others` is not empty, a regular backup is deleted only if one of those repositories also has it, or
+    if it is more than `promised` older than the newest backup.
     """
 
     name: str
@@ -164,8 +164,8 @@ class OpenRepositoryCopy:
         self._new_point = ""
 
     def newest(self, now: datetime) -> datetime | None:
-        """Return the time of the newest backup in this host's backup lineage or, if it has no lineage, of the newest
-        backup that this host signed.
+        """Return the time of the newest backup in this host's lineage (its chain of backups). If the host has no
+        lineage yet, return the time of the newest backup that it signed.
         """
         cluster = self._copy.cluster
         lineage = self._state.lineage(cluster)
@@ -194,8 +194,10 @@ class OpenRepositoryCopy:
         return list(self._ledger.counts_since(since))
 
     def extra_backups(self, since: datetime) -> list[ExtraBackup]:
-        """Return the extra backups in this host's lineage since `since`, oldest first. They are read from the audit
-        log, which lists their revisions without requiring a decryption key.
+        """Return the extra backups that were taken at or after `since`, oldest first. Only this host's backup lineage
+        (its chain of backups) is included.
+
+        The backups are looked up in the audit log, which lists their revisions without requiring a decryption key.
         """
         lineage = self._state.lineage(self._copy.cluster)
         tagged = tagged_as_extra(self._repository) if self._repository.format == FORMAT_1 else frozenset()
@@ -351,8 +353,11 @@ class OpenRepositoryCopy:
         return verified, new_facts
 
     def maintain_own(self, point: str, check: CheckResult | None, now: datetime) -> OwnMaintenance:
-        """Run a restore test on the backup with ID `point`, which this host took today, then complete `check` and
-        delete expired backups. The test is skipped if `point` is empty.
+        """Run a restore test on the backup with ID `point`, which this host took today, and then complete `check`. The
+        test is skipped if `point` is empty.
+
+        Afterwards, delete expired backups if this host has maintenance permission and the last restore test did not
+        fail.
         """
         self._state.lend_epochs(self._repository)
         catalogue = read_catalogue(self._repository)
@@ -553,8 +558,8 @@ class OpenRepositoryCopy:
             return OwnMaintenance()
         rebuilt = self._test_restore(catalogue, point)
         facts = self._record_verification(rebuilt, REBUILT if self._copy.tools.drill is None else DRILLED, now)
-        # Downgrade warnings to notes, because a host that has no etcd binary or no password for the restored etcd has
-        # verified all that it can.
+        # Downgrade warnings to notes. If the host has no etcd binary, or no password for the restored etcd, it has
+        # already verified as much as it can.
         findings = tuple(
             finding if finding.severity is Severity.ERROR else replace(finding, severity=Severity.NOTE)
             for verified in rebuilt.points
@@ -582,8 +587,8 @@ class OpenRepositoryCopy:
     def _undelete_outdated(self, catalogue: Catalogue, wrong: WrongMarks, key: SigningKey) -> int:
         """Unmark the backups that were marked for deletion under a shorter retention policy, and return their number.
 
-        Afterwards, the previous policy is no longer accepted as a reason for any other deletion mark, regardless of the
-        mark's timestamp.
+        Afterwards, the previous policy can no longer justify any other deletion mark, even one with an earlier
+        timestamp.
         """
         self._state.remember_marks(wrong.inherited)
         remember_policy(self._state.directory, self._copy.cluster, self._copy.retention)
@@ -628,8 +633,9 @@ class OpenRepositoryCopy:
         return wrong_marks(catalogue, kept_by, self._copy.retention, find_previous, self._state.own_marks())
 
     def _ids_held_elsewhere(self, catalogue: Catalogue) -> Collection[str] | None:
-        """Return the IDs of the backups that another repository also contains, or None if there are no other
-        repositories to check before deleting.
+        """Return the IDs of the backups that may be deleted because another repository also contains them or because
+        they do not need to be replicated (see `held_elsewhere`). Returns None if there are no other repositories to
+        check.
         """
         others = self._copy.others
         every = (*catalogue.points, *catalogue.expired, *catalogue.swept)

@@ -47,7 +47,9 @@ class HostView:
     max_key_loss: float
     remembered: Sequence[LastBackup]
     spare_lineages: Collection[str]
-    """The backup lineages of spare machines. They are excluded so that they do not hide that this host's backups have stopped."""
+    """The lineages (chains of backups) that were written by spare machines. They are excluded because their backups
+    could hide the fact that this host's backups have stopped.
+    """
     breaks: Sequence[Finding]
     recent: Sequence[Entry]
     upkeep: Upkeep | None
@@ -203,8 +205,8 @@ class Heads:
 
 
 def read_heads(repository: Repository, now: datetime, cluster: str = "", lineage: str = "") -> Heads:
-    """Return the newest lineage head of `cluster` that is not after `now`, plus any heads dated after `now`. An empty
-    `cluster` matches all clusters.
+    """Return the newest backup of `cluster` that is not dated after `now`. If the newest backup of a lineage (a chain
+    of backups) is dated after `now`, it is included too. An empty `cluster` matches all clusters.
 
     Unless `lineage` is given, all lineages are read backwards in a single merged pass, which avoids reading the months
     of maintenance commits that can follow an old lineage's last backup. Corrupt manifests are skipped. Raises
@@ -225,8 +227,8 @@ def read_heads(repository: Repository, now: datetime, cluster: str = "", lineage
 def _back_to_head(
     repository: Repository, lineage: str, sequences: Sequence[int], tagged: Callable[[], Collection[str]]
 ) -> Iterator[Manifest]:
-    """Yield a lineage's trailing maintenance commits, newest first, followed by its newest backup that is neither stale
-    nor an extra backup.
+    """Yield a lineage's manifests from newest to oldest, stopping after the first regular backup. Maintenance commits
+    are included, but stale, extra and unauthorised backups are skipped.
     """
     for sequence in reversed(sequences[-_MAX_SCANNED:]):
         try:

@@ -1,8 +1,8 @@
-"""Collect the problems for each alert topic. A problem is any requirement in backstay.toml that a run could not meet;
-it appears in `status` and the metrics, and triggers an alert.
+"""Collect the problems for each alert topic. A problem is any requirement in backstay.toml that a run could not meet.
+Problems appear in `status` and the metrics, and trigger alerts.
 
-Each `of_...` function extracts the problems for one topic from a run's report or from the resulting status, and returns
-None if the run has no new information on that topic. Each finding declares its alert with a `Route`.
+The `of_...` functions extract the problems for one topic from a run's report or from the resulting status. A result of
+None means that the run has no new information on that topic. Each finding declares its alert with a `Route`.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -51,8 +51,8 @@ Problems = Iterator[Problem]
 INTERRUPTED = errors.Interrupted.kind.code
 """The problem code for a run that was interrupted during maintenance."""
 _ALERT_OF = {CHECKS: Alert.CHECKS, MAINTENANCE: Alert.CHECKS, PROMISES: Alert.PROMISES, RETENTION: Alert.RETENTION}
-"""The alerts that are updated only after a backup or verification, by topic. In between, their findings are reported by
-the general status alert.
+"""Maps topics to the alerts that are updated only after a backup or verification. Between those updates, the general
+status alert reports their findings.
 """
 
 
@@ -197,8 +197,8 @@ def of_silent_hosts(heartbeats: Iterable[Heartbeat], repositories: Sequence[str]
 
 
 def of_verdict(status: ClusterStatus, open_topics: Collection[Topic], reported: Collection[str]) -> ProblemSet:
-    """Return the problems in `status` that no other alert covers. Problems whose keys are in `told` have already been
-    alerted and are kept until they are resolved.
+    """Return the problems in `status` that no other alert covers. `reported` contains the keys of the problems for
+    which this alert has already been sent, and those problems are kept until they are resolved.
     """
     is_failing = BACKUPS in open_topics or any(_routed_to(Alert.BACKUPS, status.findings))
     open_alerts = {Alert.ARCHIVE if topic is STALLED_ARCHIVE else _ALERT_OF.get(topic) for topic in open_topics}
@@ -243,7 +243,9 @@ def problems_of(status: ClusterStatus) -> list[Problem]:
 
 
 def failing_copies(state: Path, cluster: str, copies: Collection[str]) -> Collection[str]:
-    """Return the destinations that have an open problem that this host can resolve only by taking a backup itself."""
+    """Return the destinations that have an open problem. This host must take a backup itself to find out whether such a
+    problem has been resolved.
+    """
     names = {own.copy for own in open_problems(state, cluster, (BACKUPS, BREAKS, CHECKS, PROMISES, RETENTION))}
     return copies if "" in names else names
 

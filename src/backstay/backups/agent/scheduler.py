@@ -36,12 +36,12 @@ _log = logging.getLogger(__name__)
 _CHECKS_EARLY = 10
 """With a cron schedule, verification may run up to a tenth of its interval early, because scheduled runs start slightly late."""
 _SAME_POINT = 20
-"""A backup is attributed to another host if it is newer than this host's last backup by more than a twentieth of the
-backup interval.
+"""A backup is attributed to another host if it is newer than the last backup known to this host by more than a
+twentieth of the backup interval.
 """
 _ROUNDS_WITHOUT_OWN = 4
-"""Even if other hosts are taking the backups, a host takes its own after this many `check_every` intervals or after
-every host has had a turn, whichever is later.
+"""The number of `check_every` intervals after which this host takes a backup itself, even if other hosts are taking the
+backups. The wait is extended if that is necessary for every host to have a turn.
 """
 _SEVERE = (ExitStatus.TAMPERED, ExitStatus.VERIFICATION_FAILED)
 """Exit statuses that apply to the whole run if any destination fails with them, even if the other destinations succeeded."""
@@ -126,7 +126,9 @@ class AgentReport:
 
     @property
     def exit_status(self) -> ExitStatus:
-        """The exit status of the most severe failure, or 3 if the backup succeeded at only some destinations."""
+        """The exit status of the run. If the backup succeeded at only some destinations, the status is 3, unless
+        tampering or a failed verification was detected.
+        """
         if self.source_failure is not None:
             return self.source_failure.kind.exit_status
         failures = [outcome.failure for outcome in self.outcomes if outcome.failure is not None]
@@ -173,10 +175,13 @@ class AgentPlan:
 class Agent[Source]:
     """The backup agent for one cluster.
 
-    `open_source` returns a context manager that reads the cluster once and stays open until all destinations are done.
-    `find_triggers` detects changes that make the given destinations' last backups outdated. `before_work` is called if
-    a backup is due. Destinations in `recheck` are verified after their backup even if verification is not due. If
-    `defers_checks` is true, verification is left to the next scheduled run so that the user waits only for the backups.
+    * `open_source` returns a context manager that reads the cluster once. It stays open until all destinations are
+      done.
+    * `find_triggers` detects changes that make the last backups at the given destinations outdated.
+    * `before_work` is called if a backup is due.
+    * `recheck` lists the destinations to verify after their backup, even if verification is not due.
+    * `defers_checks` normally leaves verification to the next scheduled run, so that the user waits only for the
+      backups.
     """
 
     def __init__(
@@ -216,8 +221,8 @@ class Agent[Source]:
         return self._decide(memory, triggers, now, unreachable)
 
     def run(self, memory: RunMemory, *, at_once: bool = False) -> AgentReport:
-        """Take every backup that is due. If `at_once` is true, back up to every destination immediately and verify the
-        new backups.
+        """Take every backup that is due. If `at_once` is true, back up to every destination immediately, and verify the
+        new backups unless `defers_checks` is set.
         """
         began = self._clock.monotonic()
         plan = self.plan(memory, at_once=at_once)

@@ -17,8 +17,8 @@ from backstay.runtime.wait import poll
 from backstay.runtime.workers import Workers, outcome
 
 _FOLLOWED_BACKUPS = 3
-"""The number of recent backups whose archive batches are checked. Each host archives on top of its own last backup,
-which may be older than another host's.
+"""The number of recent backups whose archive batches are checked. Each host's change archive continues from that host's
+last backup, which may be older than another host's.
 """
 _STOPPED_AFTER_SECONDS = 60
 _WAITING_SECONDS = 20.0

@@ -94,7 +94,7 @@ ENOUGH_COPIES = 2
 
 
 _WITHOUT_DRILL = frozenset(map(Cause, NO_DRILL_CODES))
-"""The causes that explain why restore tests are overdue. Their findings also include the remedy."""
+"""The causes that explain why restore tests are overdue. The findings for these causes also include the remedy."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,7 +116,9 @@ class ClusterStatus:
     """The configured RPO or, without a configuration file, the last RPO in the audit log."""
     causes: Mapping[Finding, Cause] = field(default_factory=dict)
     retired: Entry | None = None
-    """The audit log entry that retired or renamed this cluster, unless backups have been taken since."""
+    """The audit log entry that retired or renamed this cluster. None if there is no such entry or if backups have been
+    taken since.
+    """
     config: str = ""
     """The cluster's configuration file. It is set only if another file defines a cluster with the same name."""
     assessed: str = ""
@@ -365,8 +367,8 @@ def _as_seen_by_observer(copy: CopyStatus) -> CopyStatus:
 
 
 def _without_overtaken(entries: Sequence[Entry], status: ClusterStatus) -> list[Entry]:
-    """Clear the outage and unsaved-changes reports from entries that predate the last saved data. The host that logged
-    them may no longer exist to log their resolution.
+    """Return `entries` without the reports of outages and unsaved changes that have been superseded by data saved
+    later. The host that logged such a report may no longer exist, so it may never log the resolution.
     """
     if status.lost_now is None:
         return list(entries)
@@ -403,8 +405,8 @@ def _retirement(entries: Sequence[Entry], newest: datetime | None) -> Entry | No
 
 
 def _unread_findings(copies: Sequence[CopyStatus], entries: Sequence[Entry]) -> dict[Finding, Cause]:
-    """Return the problems that the last run logged for required repositories that were not read this time, for example
-    because the user specified only one.
+    """Return findings for the required repositories that were not read this time, for example because the user
+    specified only one. The findings repeat the problems that the last scheduled run logged.
     """
     last = next((entry for entry in reversed(entries) if entry.promise is not None), None)
     if last is None or last.promise is None or len(last.promise.repositories) < ENOUGH_COPIES:

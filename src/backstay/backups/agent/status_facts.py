@@ -55,7 +55,7 @@ class HostState:
 
 
 class Cause(NamedTuple):
-    """The underlying error or finding code of a problem that only one host could detect. `host` names that host, and is
+    """The error or finding code behind a problem that only one host could detect. `host` is the name of that host, or
     empty for the local host.
     """
 

@@ -73,8 +73,8 @@ def needs_attention(status: ClusterStatus) -> bool:
 
 
 def is_unconfirmed(status: ClusterStatus) -> bool:
-    """Check whether the last archived changes are old and this machine cannot determine whether etcd is idle or the
-    timer has stopped.
+    """Check whether the state of the change archive is unknown. This is the case if the last archived changes are old
+    and this machine cannot determine whether etcd is idle or the timer has stopped.
     """
     is_reported = any(finding.code == CHANGES_UNSAVED.code for finding in status.findings)
     return status.has_old_changes and not (is_reported or status.problems or status.retired)

@@ -1,12 +1,12 @@
-"""Change archiving performed by timer-triggered runs when `keep_changes` is set (decision 0101).
+"""Archive changes during timer-triggered runs when `keep_changes` is set (decision 0101).
 
 * `catch_up` stores the changes since the last run as one batch per repository, unless another host is archiving.
-* `restart` takes an extra backup where archiving cannot continue, at most a few times a day.
-* `save_history` catches up before a compaction, taking an extra backup where this host cannot archive.
+* `restart` takes an extra backup if archiving cannot continue without one. This happens at most a few times a day.
+* `save_history` saves all revisions before a compaction. It takes an extra backup if this host cannot archive them.
 * `meanwhile` keeps archiving during a long backup or restore test, when the timer cannot start another run.
 
 This feature is on by default, so it must not interfere with backups. Failures are only recorded in the repository's
-archive report, which `status` shows, and `unsaved_changes` reports them as a problem after an hour.
+archive report, which `status` shows. `unsaved_changes` reports them as a problem after an hour.
 """
 
 import logging
@@ -105,8 +105,8 @@ class TimerArchive:
     def catch_up(self, *, is_backup_running: bool = False, waits: bool = False) -> Mapping[str, ArchiveReport]:
         """Archive the new changes and return each repository's archive report.
 
-        If `is_backup_running` is true, spooled batches are not pruned because the backup needs them to start its own
-        chain of batches. If `waits` is true, wait for another process that is already archiving.
+        If `is_backup_running` is true, the batches in the local spool are not pruned, because the change archive of the
+        new backup will start from them. If `waits` is true, wait for another process that is already archiving.
         """
         with self._working:
             for _ in poll(self.clock, timeout=_WAIT_SECONDS if waits else 0.0, interval=_WAITING_SECONDS):
@@ -166,6 +166,8 @@ class TimerArchive:
     ) -> tuple[CopyOutcome, ...]:
         """Take one extra backup to restart archiving in the named repositories where it has stopped. Returns the
         outcomes of the backups that were stored.
+
+        No backup is taken if the daily limit has been reached or another host is already taking one.
         """
         now = self.clock.now()
         tried = [time for report in self._reports().values() for time in report.restarts]
@@ -385,8 +387,8 @@ class TimerArchive:
 
     @contextmanager
     def _only_one(self, copy: RepositoryCopy) -> Iterator[None]:
-        """Hold the repository's archive lock, or raise `RunAtWork` if it is taken. This stops a service from leaking
-        another thread on every run while a network share hangs.
+        """Hold the repository's archive lock, or raise `RunAtWork` if it is taken. Without the lock, a long-running
+        service would leak one thread on every run while a network share hangs.
         """
         descriptor = lock_file(StateDirectory(self.state).cluster(copy.cluster).archive_lock(copy.name))
         try:

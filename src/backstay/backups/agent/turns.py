@@ -53,8 +53,8 @@ class _Shared:
 
 
 class Turns:
-    """Coordination with other hosts during one run. This host always backs up to the destinations in `troubled` itself,
-    so that it can detect when their problems are resolved.
+    """Coordination with other hosts during one scheduled run. This host always backs up to the destinations in
+    `failing` itself, so that it can detect when their problems are resolved.
     """
 
     def __init__(
@@ -79,8 +79,9 @@ class Turns:
         return 1 + len(self._shared[name].others) if name in self._shared else 1
 
     def may_skip(self, name: str) -> bool:
-        """Check whether another host's backup can replace this host's. It cannot after a history break, because each
-        host must put its own last backup on hold.
+        """Check whether another host's backup can replace this host's backup. It cannot if the destination has an open
+        problem on this host. It also cannot after a history break, because each host must put its own last backup on
+        hold.
         """
         return name not in self._failing and not (name in self._shared and self._shared[name].has_break)
 
@@ -117,7 +118,9 @@ class Turns:
         return frozenset(alert for other in living for alert in other.alerts)
 
     def silent_hosts(self, now: datetime) -> list[Heartbeat] | None:
-        """Return the last heartbeat of each host that has missed two backups, or None if this run cannot determine that."""
+        """Return the last heartbeat of each host that has been silent for too long (see `_longest_silence`). Returns
+        None if this run cannot determine which hosts are silent.
+        """
         own = [shared.own.time for shared in self._shared.values() if shared.own is not None]
         if not own:
             return [] if self._read and self._read.keys() == self._copies.keys() else None

@@ -1,5 +1,5 @@
-"""Track the alert receivers whose last message could not be delivered. `backstay status` reports these failures because
-an alert cannot.
+"""Track the alert receivers whose last message could not be delivered. These failures cannot be reported in an alert,
+so `backstay status` shows them.
 
 Each failing receiver has a file in the state directory until a delivery succeeds. The files are shared by all clusters
 on the host.

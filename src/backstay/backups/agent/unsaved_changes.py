@@ -1,5 +1,5 @@
-"""Check that, with `keep_changes`, at least one repository has etcd's changes up to the last run. This module performs
-no I/O.
+"""Check that at least one repository has all of etcd's changes up to the last scheduled run, as `keep_changes`
+requires. This module performs no I/O.
 
 Only a host that runs the timer can distinguish a stopped archive from an idle etcd. On other hosts, the result is
 unknown.

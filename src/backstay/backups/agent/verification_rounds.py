@@ -1,4 +1,4 @@
-"""Prepare and summarise a verification round, in which a host verifies the backups in a repository that are due."""
+"""Prepare and summarise a verification round, in which a host verifies those backups in a repository that are due for a check."""
 
 from collections.abc import Iterator, Sequence
 from datetime import datetime

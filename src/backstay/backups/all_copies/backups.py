@@ -114,8 +114,8 @@ def match_copies(places: Sequence[Sequence[BackupCopy]]) -> list[Backup]:
 def _possible_times(copy: BackupCopy) -> Iterable[datetime]:
     """Return the times at which the snapshot for `copy` may have been taken.
 
-    A plain file's timestamp may be whole seconds late. Earlier times are tried only if it has a fractional second,
-    since a match could otherwise be a coincidence.
+    A plain file's timestamp may be late by a whole number of seconds, so earlier times are included. This is done only
+    if the timestamp has a fractional part, because a match could otherwise be a coincidence.
     """
     if copy.manifest is not None or not copy.time.microsecond:
         return [copy.time]
@@ -152,7 +152,8 @@ def copies_in(place: str, backups: Iterable[Backup]) -> list[BackupCopy]:
 
 
 def named_backups(backups: Sequence[Backup], word: str, now: datetime) -> list[Backup]:
-    """Return the backups whose ID, tag or time matches `word`. There is no fallback to the nearest backup in time.
+    """Return the backups whose ID, tag or time matches `word`, which may also be `latest` or `latest~N`. There is no
+    fallback to the nearest backup in time.
 
     The ID of a deleted copy still matches the remaining copies at other destinations.
     """
@@ -178,7 +179,9 @@ def _fits(backup: Backup, beginning: str, number: str) -> bool:
 
 
 def _latest(backups: Sequence[Backup], skipped: int) -> list[Backup]:
-    """Return the newest backup of each cluster after skipping the `skipped` most recent ones."""
+    """Return the newest backup of each cluster after skipping the `skipped` most recent ones. Backups that are marked
+    for deletion or deleted are not counted.
+    """
     clusters: dict[str, list[Backup]] = {}
     for backup in reversed(in_state(backups, State.KEPT)):
         clusters.setdefault(backup.first.cluster, []).append(backup)

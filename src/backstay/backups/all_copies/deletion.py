@@ -104,8 +104,10 @@ def _holds_and_locks(place: Place, copies: Sequence[BackupCopy], now: datetime) 
 def _last_good(
     place: Place, copies: Sequence[BackupCopy], kept: Sequence[BackupCopy], progress: Progress
 ) -> BackupCopy | None:
-    """Return the backup in `copies` that must be kept because no valid later backup replaces it, or None. The
-    replacement is verified now because it may become the only backup left.
+    """Return the backup in `copies` that must be kept because no valid later backup replaces it. Returns None if all of
+    them may be deleted.
+
+    The later backup is verified now because it may become the only backup left.
     """
     needed = last_readable({copy.id: copy.assessment for copy in kept if not copy.is_extra})
     for copy in copies:

@@ -32,8 +32,8 @@ from backstay.telemetry import Progress
 
 @dataclass(frozen=True, kw_only=True)
 class PlainPlace:
-    """An open plain-file destination. It includes only the files of clusters in backstay.toml, because only those
-    clusters' scheduled runs delete files.
+    """An open plain-file destination. Files of clusters that are not in backstay.toml are ignored, because no scheduled
+    run on this host would delete them.
     """
 
     name: str
@@ -160,7 +160,7 @@ class PlainPlace:
         examined = examine(self.destination, Origin(name=cluster)).backups
         files = [held.file for held in examined if held.file.name not in without]
         expired = expiry_of_files(ids, files, rules.retention, rules.next_backup, self.now)
-        # Use the following run, because scheduled runs start slightly late.
+        # Use the next scheduled run after the expiry time, because runs start slightly late.
         return None if expired is None else rules.next_backup(expired)
 
     def other_hosts(self, cluster: str) -> Sequence[str]:

@@ -46,8 +46,8 @@ lazy from backstay.repository.points.extra_backups import extra_backups
 lazy from backstay.snapshot.verification_level import Level
 
 _RUN_TAKES = timedelta(minutes=1)
-"""A margin for estimating when a marked backup is deleted. A run sets marks only after taking its backup, so a run that
-starts exactly one day later may be too early to delete.
+"""A margin for estimating when a marked backup is deleted. A scheduled run marks backups only after taking its own
+backup. The grace period may therefore not be over yet when another run starts exactly one day later.
 """
 
 
@@ -201,8 +201,8 @@ class RepositoryPlace:
         if rules is None or backups_end is None:
             return ArchivedChanges(until=None)
         old_enough = max(batch.modified for batch in batches) + BATCH_AGE
-        # Pruning deletes archive batches only once their backup no longer exists, which is one run after the backup is
-        # deleted.
+        # Pruning deletes archive batches only if their backup has already been deleted, so the batches are deleted one
+        # scheduled run later than the backup.
         return ArchivedChanges(until=rules.next_backup(max(backups_end, old_enough)))
 
     def expected_end(self, ids: Collection[str], cluster: str, without: Collection[str]) -> datetime | None:

@@ -41,8 +41,8 @@ _PORTION_BYTES = 256 << 10
 
 
 def is_snapshot_cheaper(revisions: int, database_bytes: int, readers: int) -> bool:
-    """Check whether one snapshot costs etcd less than watches would, given that each of `readers` is `revisions`
-    revisions behind.
+    """Check whether one snapshot puts less load on etcd than watches would. `readers` is the number of readers, and
+    `revisions` is how far behind each of them is.
     """
     parts = revisions // PART_REVISIONS
     return parts > 0 and database_bytes < readers * revisions * (_REVISION_COST + parts * _COMPARISON_COST)
@@ -126,8 +126,8 @@ class SharedSnapshot:
 
 
 def _saved(client: Client, scratch: Path) -> NamelessFile:
-    """Download a snapshot and verify its SHA-256 checksum. HashKV is not checked because requesting it would block
-    writes, and data from a watch is not checked that way either.
+    """Download a snapshot and verify its SHA-256 checksum. The snapshot is not compared with HashKV, because that
+    request would block writes and data from a watch is not checked that way either.
     """
     with translated(scratch), ExitStack() as on_failure:
         nameless = on_failure.enter_context(NamelessFile(scratch))

@@ -70,7 +70,7 @@ class Tail:
 
 
 class Cutter:
-    """The writer of one cluster's archive batches to the local spool, which also tracks where the last batch ends."""
+    """Writes one cluster's archive batches to the local spool, and tracks where the last batch ends."""
 
     def __init__(
         self,
@@ -104,8 +104,9 @@ class Cutter:
         if not roots:
             return None
         tail = self._after(roots[-1])
-        # The previous process may have exited before rebasing its newest batches onto the newest backup. If it rebased
-        # some of them, rebasing again would fork the chain, so the remaining changes are read from etcd instead.
+        # The previous process may have exited before rebasing its newest batches onto the newest backup. If it had
+        # already rebased some of them, rebasing again would create a second chain of batches, so the remaining changes
+        # are read from etcd instead.
         unmoved = [] if tail.batches else roots[:-1]
         for older in (self._after(root) for root in unmoved if root.lineage == tail.root.lineage):
             if older.cut > tail.cut:
@@ -124,8 +125,8 @@ class Cutter:
             self._forget(tail.root)
 
     def prune(self, tail: Tail) -> None:
-        """Remove all but the last few uploaded batches from the spool. They would otherwise use as much space on etcd's
-        disk as a backup.
+        """Remove all but the last few uploaded batches from the spool. Without pruning, the spool would use as much
+        space on etcd's disk as a backup.
         """
         self._forget(tail.root)
         sent = [entry for entry in self._spool.entries() if self._sender.is_sent(entry.name)]
@@ -145,10 +146,11 @@ class Cutter:
         """Rebase `tail` onto this host's newest backup. Returns `tail` unchanged if it has not yet reached that
         backup's revision.
 
-        Records newer than the backup are rewritten as the first batches after it. If the spool no longer has all of
-        them, or one uses an encryption key that the backup does not list, the new tail starts at the backup, and the
-        records are read from etcd and checked again. Raises `OtherHistoryError` if the backup has a different revision
-        history.
+        Records newer than the backup are rewritten as the first batches after it. This is not possible if the spool no
+        longer has all of the records, or if a record uses an encryption key that the backup does not list. In that
+        case, the new tail starts at the backup, and the records are read from etcd and checked again.
+
+        Raises `OtherHistoryError` if the spooled records contradict the backup.
         """
         root = newest_root(self._spool.directory)
         if root is None or root == tail.root or tail.end.revision < root.end.revision:
@@ -271,8 +273,8 @@ class Cutter:
                 return Sealing(self._repository.id, epoch, self._state.signing_key()), trust
 
     def _forget(self, root: Root) -> None:
-        """Remove the root files of backups older than `root`, and the batches of other backups that no longer need to
-        be uploaded.
+        """Remove the spool's records of backups that are older than `root`. Also remove the batches that are not based
+        on `root`, unless they are still waiting to be uploaded.
         """
         old = (entry for entry in self._spool.entries() if (entry.lineage, entry.root) != (root.lineage, root.sequence))
         waiting = {entry.name for entry in self._sender.waiting()}

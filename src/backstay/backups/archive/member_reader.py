@@ -32,13 +32,15 @@ from backstay.text.values import Revision
 _WAIT_SECONDS, _MAX_WAIT_SECONDS = 10.0, 320.0
 """The initial and maximum timeout for a member to send the next changes. The timeout doubles after each failure."""
 _REVISIONS_A_SECOND = 100
-"""The number of outstanding revisions that adds one second to the timeout, because etcd reads the whole backlog before
-it sends anything.
+"""The assumed number of revisions that etcd reads per second. It is used to extend the timeout for a large backlog,
+because etcd reads the whole backlog before it sends anything.
 """
 
 
 class Changes(NamedTuple):
-    """Complete revisions in order, with the (second, revision) samples up to the last of them."""
+    """The records of one or more complete revisions, in order. `seconds` contains the (second, revision) samples up to
+    the last of these revisions.
+    """
 
     records: Sequence[StoredRecord]
     seconds: Sequence[Pair]
@@ -79,8 +81,8 @@ class Members(Closing):
         """Return the changes after `end` that arrive within `seconds`, up to a few MiB. Returns None until etcd's
         history has been verified to continue the archive.
 
-        Raises `HistoryEndsError` if etcd's history has diverged or `end` has been compacted, `MemberLags` if the member
-        does not send its changes in time, `EventsWrong`, and client errors.
+        Raises `HistoryEndsError` if etcd's history has diverged or `end` has been compacted, and `MemberLags` if the
+        member does not send its changes in time. `EventsWrong` and client errors are propagated.
         """
         try:
             return self._read(end, seconds)

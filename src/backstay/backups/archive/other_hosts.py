@@ -1,7 +1,8 @@
 """Detect whether another host is archiving, using only the names of its batches. No decryption key is needed.
 
-Among several hosts, the one whose batches follow the latest backup does the archiving. The others stop only when they
-see one of those batches, so a backup taken from a laptop or by an older release does not interrupt archiving.
+If several hosts back up a cluster, archiving is left to the host whose batches are based on the latest backup. The
+other hosts stop only when they see one of those batches, so a backup taken from a laptop or by an older release does
+not interrupt archiving.
 """
 
 from backstay.backups.archive.root_backup import Root

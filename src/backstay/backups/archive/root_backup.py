@@ -3,10 +3,11 @@ takes becomes the new root.
 
     STATE/<repository>/archive-<cluster>/root-<lineage>-<sequence>     JSON: number, revision, record hashes
 
-`backup` writes this file after each commit if the directory exists, which lets the follower detect backups taken by
-other processes and compare its records with them. The file does not contain etcd keys or values.
+This file is written after each backup if the directory exists. It lets the follower detect backups taken by other
+processes and compare its records with them. The file does not contain etcd keys or values.
 
-Roots are ordered by sequence within a lineage. Lineages are ordered by `number`, which increases with each new file.
+Within a lineage (a chain of backups), roots are ordered by sequence number. Lineages are ordered by `number`, which
+increases with each new file.
 """
 
 import contextlib

@@ -30,8 +30,10 @@ _READING_SECONDS = 15.0
 def is_history_saved(
     state: Path, cluster: str, options: ConnectionOptions, revision: int, *, clock: Clock, scratch: Path
 ) -> bool:
-    """Check whether `revision` is contained in one of this host's backups or uploaded archive batches, and etcd's
-    history still matches it.
+    """Check whether this host has saved etcd's history up to `revision`, in a backup or in uploaded archive batches.
+
+    The saved history must still match etcd's. If etcd has already compacted it, the comparison is skipped because there
+    is nothing left to lose.
     """
     uploaded = {report.revision for report in read_reports(state, cluster).values()}
     ends = {end for writer in writer_states(state) for end in _saved_ends(writer, cluster, uploaded)}

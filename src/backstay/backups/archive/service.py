@@ -187,8 +187,8 @@ def _follow(
         require_spare_room(repository, lineage, job.retention, configured=job.settings.locations)
 
     def is_backup_due() -> bool:
-        """Check whether a background backup is due. The encryption keys are checked once per batch interval so that
-        archived changes do not depend on keys that have not been backed up.
+        """Check whether a background backup is due. The encryption key files are checked for changes once per batch
+        interval, because archived changes must not depend on keys that have not been backed up.
         """
         nonlocal keys_read
         if backups.clock.monotonic() - keys_read < intervals.batch:
@@ -236,8 +236,8 @@ class _Renewal:
             self._at = min(self._at, self._clock.monotonic() + _RETRIES_BEFORE_RENEWAL * retry_seconds)
 
     def is_due(self) -> bool:
-        """Check whether the follower should exit, either because archiving was stopped or because reopening is due and
-        the repository is accessible.
+        """Check whether the follower should exit. It exits when archiving has been stopped, or when it is time to
+        reopen the repository and the repository is accessible.
         """
         if self._is_stopped():
             return True

@@ -157,8 +157,8 @@ class Spool:
             ) from problem
 
     def is_outdated(self, entry: Entry) -> bool:
-        """Check whether the batch was signed with a key that is no longer trusted, or encrypted with a key that
-        predates the current trust document.
+        """Check whether the batch uses outdated keys. This is the case if its signing key is no longer trusted, or if
+        its encryption key was created before the current trust document.
         """
         trust = self._repository.trust
         writer = trust.writer(entry.writer)
@@ -171,7 +171,9 @@ class Spool:
         return self._repository.is_sealed and number < trust.number
 
     def remove(self, batches: Collection[Entry]) -> None:
-        """Delete `batches` in the given order, then delete any unreadable batches and the keys that are no longer needed."""
+        """Delete `batches` in the given order, then delete any unreadable batches and the keys that are no longer
+        needed. Does nothing if `batches` is empty.
+        """
         if not batches:
             return
         for entry in batches:

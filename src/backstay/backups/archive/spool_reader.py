@@ -34,8 +34,8 @@ class SpooledHistory:
     clock: Clock
     wait_seconds: float = WAIT_SECONDS
     needs_follower: bool = False
-    """Whether to ignore the spool unless a follower is running. Batches written by a timer stay in the repository
-    anyway, so including them would only make the backup larger.
+    """Whether to ignore the spool unless a follower (the continuous archiving process) is running. Batches from
+    timer-based archiving stay in the repository anyway, so including them would only make the backup larger.
     """
 
     def __call__(self, memory: WriterMemory, revision: int) -> Archived | None:

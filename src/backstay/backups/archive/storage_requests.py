@@ -22,8 +22,8 @@ def size_in(store: BlobStore, name: str) -> int | None:
 
 
 def sizes_in(store: BlobStore, names: Collection[str]) -> dict[str, int]:
-    """Return the sizes of the named objects that exist. The number of requests does not depend on how many older
-    objects their directories contain.
+    """Return the sizes of the named objects, omitting objects that do not exist. The number of requests does not grow
+    with the number of older objects in the same directories.
     """
     if len(names) <= _FEW_NAMES and store.features().lists_whole_folders:
         return {name: size for name in names if (size := size_in(store, name)) is not None}

@@ -32,8 +32,8 @@ class KeyCheck:
     def __init__(self, read: ReadValue) -> None:
         self._read = read
         self._of_clients: set[str] = set()
-        """The names of the encryption keys whose most recently checked value was encrypted by a client rather than by
-        the server.
+        """The names of the encryption keys that appear to belong to a client, such as the API server. The last checked
+        value for each of these keys was not encrypted by the embedded server.
         """
 
     def require_named(self, records: Iterable[StoredRecord], root: Root) -> None:

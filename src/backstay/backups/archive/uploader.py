@@ -261,8 +261,8 @@ class Sender(Closing):
 
 
 def _sent_of(entries: Sequence[Entry], stored: set[str]) -> set[str]:
-    """Return the names of the batches that are in `stored` or precede a stored batch in its chain. The preceding
-    batches must have been uploaded, even if they are now missing.
+    """Return the names of the batches that have been uploaded. These are the batches in `stored` and all earlier
+    batches in their chains, which must have been uploaded first even if they are now missing.
     """
     sent, needed = set[str](), set[str]()
     for entry in reversed(entries):

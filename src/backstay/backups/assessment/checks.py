@@ -93,8 +93,8 @@ def changed_keys(settings: BackupSettings, kinds: Sequence[str]) -> list[str]:
 
 
 def has_better_files(settings: BackupSettings) -> bool:
-    """Check whether a new backup would include a key or static pod manifest that this host's last backup does not, or
-    would be missing fewer files.
+    """Check whether a new backup would have more complete control-plane files than this host's last backup. This is the
+    case if a key file is new or has changed, a static pod manifest is new, or a missing file has reappeared.
     """
     last = read_report(settings.report_file) if settings.report_file else None
     if last is None or (companions := settings.read_companions()[0]) is None:
@@ -130,8 +130,8 @@ def _compare_files(
 
 
 def _hashes(files: Iterable[CompanionFile], kinds: Sequence[str]) -> dict[str, str]:
-    """Return the kind and SHA-256 of each key file, by path. The kind is included because it changes when a flag starts
-    referring to the file.
+    """Return the kind and SHA-256 of each key file, by path. The kind is included because it can change while the
+    contents stay the same, when a command-line flag starts referring to the file.
     """
     keys = (file.listed for file in files if file.listed.kind in kinds or has_encryption_keys("", file.content))
     return {key.path: f"{key.kind} {key.sha256}" for key in keys}

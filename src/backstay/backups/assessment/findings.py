@@ -27,7 +27,7 @@ def findings_of(assessment: Assessment, subject: str) -> tuple[Finding, ...]:
 
 
 def describe(assessment: Assessment, secrets: int = 0) -> str:
-    """Describe the assessment as a short phrase, such as "readable and up to date when taken". `secrets` is the number
+    """Describe the assessment as a short phrase, such as "readable and current at backup time". `secrets` is the number
     of decrypted Secrets, if known.
     """
     if set(assessment) == {Answer.UNKNOWN}:

@@ -42,8 +42,8 @@ def report_file(state_directory: Path, cluster: str, copy: str) -> Path:
 
 
 def save_report(file: Path | None, report: AssessmentReport, backup: str) -> None:
-    """Save the assessment report. If it cannot be written, the old report is deleted, because a changed key would
-    otherwise trigger a backup on every run.
+    """Save the assessment report. If it cannot be written, the old report is deleted. A changed key would otherwise
+    differ from the old report indefinitely and trigger a backup on every run.
     """
     if file is None:
         return

@@ -24,7 +24,12 @@ MISSED_FOR = timedelta(days=7)
 def find_lost(
     previous: AssessmentReport, present: Mapping[str, UsableFile], settings: BackupSettings, now: datetime
 ) -> dict[str, datetime]:
-    """Return the previously backed-up paths that are not among the `present` files, with the time at which each went missing."""
+    """Return the previously backed-up files that have been lost, mapping each path to the time at which it went
+    missing. `present` contains the usable files in the new backup.
+
+    A file is omitted if it is listed in `given_up`, if it is still usable on the host, or if it is not essential and
+    has been missing for longer than `MISSED_FOR`.
+    """
     lost = {}
     for path in missing_files(previous.expected, present):
         file = previous.expected[path]
@@ -36,7 +41,7 @@ def find_lost(
 
 
 def lost_findings(report: AssessmentReport, settings: BackupSettings, reported: Collection[str]) -> Iterator[Finding]:
-    """Yield a warning for each missing file in `report`, skipping the paths in `told`, which have already been reported."""
+    """Yield a warning for each missing file in `report`, except for the paths that are already in `reported`."""
     given_up = json.dumps([*settings.given_up, *report.lost], ensure_ascii=False)
     for path in sorted(report.lost.keys() - reported):
         wait = "" if _is_essential(path, report.expected[path]) else f"wait {MISSED_FOR.days} days, or "
@@ -49,8 +54,8 @@ def lost_findings(report: AssessmentReport, settings: BackupSettings, reported: 
 
 
 def _is_essential(path: str, file: UsableFile) -> bool:
-    """Check whether a missing file must be reported until the operator acknowledges it. A process can run for months
-    with a key whose file no longer exists.
+    """Check whether a file is essential, so that its loss is reported until the operator acknowledges it. The loss may
+    otherwise go unnoticed, because a process can run for months with a key whose file no longer exists.
     """
     if file.kind == MANIFEST:
         return file.identity in CONTROL_PLANE
@@ -58,8 +63,8 @@ def _is_essential(path: str, file: UsableFile) -> bool:
 
 
 def _is_lost_on_host(path: str, file: UsableFile, host: HostFiles) -> bool:
-    """Check whether a file is missing or unusable on the host. A file that is intact has merely been deselected by a
-    flag or by the `companions` setting.
+    """Check whether a file is missing or unusable on the host. If the file is still intact, it was only left out of the
+    backup because a flag or the `companions` setting changed.
     """
     try:
         return not is_usable(path, file.kind, host.read_bytes(path))

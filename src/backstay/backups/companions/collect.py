@@ -45,6 +45,8 @@ def collect_available(
 ) -> tuple[CompanionSet | None, tuple[Finding, ...]]:
     """Read the control-plane files for a scheduled backup. Unlike `collect`, this reports problems as findings and
     returns the files that could be read.
+
+    The set of files is None if no file could be read, or if the files exceed the size or count limit.
     """
     finder = _Finder(root)
     finder.add_available(wanted)
@@ -56,8 +58,10 @@ def collect_available(
 
 
 def survey(root: Path, wanted: Sequence[str], found: EtcdHost) -> tuple[dict[str, str], tuple[Finding, ...]]:
-    """Return the kind of each control-plane file by path, and findings for missing files. The files are not read, so no
-    special privileges are needed.
+    """Return the kind of each control-plane file by path, and findings for missing files.
+
+    The files are not read, so no special privileges are needed. If access to a location is denied, no findings are
+    returned.
     """
     finder = _Finder(root, found)
     finder.add_available(wanted)
@@ -150,8 +154,8 @@ class _Finder:
                 self._problems.append(_of_missing(place))
 
     def _is_out_of_sight(self, path: str, layout: str) -> bool:
-        """Check whether backstay is running in a container that does not mount `path`. The mounts are the same on all
-        nodes, so they cannot cover every host-specific file.
+        """Check whether backstay is running in a container that does not mount `path`. The container's mounts are the
+        same on all nodes, so they cannot cover every host-specific file.
         """
         mounts = LAYOUTS[layout].mounts
         has_mounts = os.path.ismount(self.files.path("/etc/kubernetes")) and not self.files.is_present(

@@ -98,8 +98,8 @@ LAYOUTS: Mapping[str, CompanionLayout] = {
     "microk8s": CompanionLayout((PKI,), {"/var/snap/microk8s": _DIRECTORY}),
     "etcd": CompanionLayout((CONFIGURATION,), _UNITS),
 }
-"""The supported layouts by name. `etcd` is the generic layout, for etcd and any control plane that run as systemd units
-or containers.
+"""The supported layouts by name. `etcd` is the generic layout for hosts on which etcd and any control-plane components
+run as systemd units or containers.
 """
 
 SERVICE_ACCOUNT_KEYS = ("/sa.key", "/service.key", "/serviceaccount.key")
@@ -113,8 +113,10 @@ def has_cluster_keys(paths: Iterable[str]) -> bool:
 
 
 def has_encryption_keys(kind: str, content: bytes) -> bool:
-    """Check whether a file is an EncryptionConfiguration or the Talos configuration from which one is generated. The
-    content is inspected because a file that no flag refers to has a different `kind`.
+    """Check whether a file is an EncryptionConfiguration, or the Talos configuration from which one is generated.
+
+    The content is inspected as well as `kind`, because a file has the kind `ENCRYPTION` only if a flag or the
+    distribution's layout identifies it as such.
     """
     has_keys = (b"EncryptionConfig" in content and b"providers" in content) or b"EncryptionSecret:" in content
     return bool(content) and (kind == ENCRYPTION or has_keys)

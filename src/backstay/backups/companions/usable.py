@@ -35,8 +35,10 @@ def missing_files(earlier: Mapping[str, UsableFile], present: Mapping[str, Usabl
 
 
 def with_lost_files(files: Sequence[CompanionFile], earlier: Sequence[CompanionFile]) -> Sequence[CompanionFile]:
-    """Return `files` plus the `earlier` files that have since gone missing. If a manifest is missing, the files that
-    only that manifest referred to are included too.
+    """Return `files` plus the `earlier` files that have since gone missing.
+
+    If a static pod manifest is missing, every other `earlier` file that is absent from `files` is included too, unless
+    it is a manifest. The missing manifest may have been the only reference to those files.
     """
     lost = missing_files(usable_files(earlier), usable_files(files))
     has_lost_pod = any(file.listed.kind == MANIFEST and file.listed.path in lost for file in earlier)

@@ -62,8 +62,9 @@ def make_plan(repository: Repository, catalogue: Catalogue, target: BlobStore, *
     """Compare `repository` with `target` and return the copy plan. If `catalogue` is corrupt, the plan includes every
     data file and manifest.
 
-    Raises `CopyDiverged` if an object differs, although size differences are tolerated if `repairs` is true. Storage
-    errors are propagated.
+    Raises `CopyDiverged` if the target is not a copy of this repository. A size difference is normally treated as
+    evidence of that, but it is tolerated for archive batches and whenever `repairs` is true. Storage errors are
+    propagated.
     """
     here = {blob.name: blob for blob in repository.store.list() if not blob.name.startswith(_STAYS)}
     there = {blob.name: blob for blob in target.list() if not blob.name.startswith(_STAYS)}
@@ -153,11 +154,11 @@ def _refuse_another(repository: Repository, target: BlobStore, there: Mapping[st
 
 
 def _refuse_diverged(catalogue: Catalogue, target: BlobStore, there: Mapping[str, Blob], here: Set[str]) -> None:
-    """Raise `CopyDiverged` unless every manifest at the target matches the source's or has been removed from the
+    """Raise `CopyDiverged` unless every manifest at the target either matches the source's or has been removed from the
     source.
 
-    A manifest that is in the source listing (`here`) but not in the catalogue is accepted, because it was written after
-    the catalogue was read and then copied by another process.
+    A manifest is also accepted if it is in the source listing (`here`) but not in the catalogue. Such a manifest was
+    written after the catalogue was read, and another process has already copied it.
     """
     known = {(manifest.lineage, manifest.sequence): manifest.sha256 for manifest in chain(catalogue)}
     first: dict[str, int] = {}

@@ -42,11 +42,12 @@ class CopyReport:
 def copy_repository(
     repository: Repository, target: BlobStore, *, progress: Progress, begin: Callable[[], None] = lambda: None
 ) -> CopyReport:
-    """Copy all missing objects to `target`. No private key is needed.
+    """Copy all missing objects to `target`. No private key is needed. `begin` is called after the comparison and before
+    anything is written.
 
-    `begin` is called after the comparison and before anything is written. Raises `ObjectDamaged` if an object's SHA-256
-    does not match, `ObjectMissing` if the target loses an object after accepting it, and an error if the catalogue is
-    corrupt. Errors from `make_plan` and from storage are propagated.
+    Raises `ObjectDamaged` if an object's size or SHA-256 is wrong, except for archive batches, which are skipped and
+    listed in the report. Raises `ObjectMissing` if an object disappears from the source or the target. A corrupt
+    catalogue also raises an error, and errors from `make_plan` and from storage are propagated.
     """
     catalogue = read_catalogue(repository).require_intact()
     plan = make_plan(repository, catalogue, target)
@@ -102,8 +103,10 @@ def checked_content(source: BlobStore, blob: Blob, sha256: str, progress: Progre
 
 
 def store_object(target: BlobStore, blob: Blob, content: Callable[[], Iterator[bytes]]) -> None:
-    """Store an object at the target unless it already exists. Raises `CopyDiverged` or `ObjectMissing`, and propagates
-    errors from `content`.
+    """Store an object at the target unless it already exists.
+
+    Raises `CopyDiverged` if the target has a different manifest with the same name, and `ObjectMissing` if any other
+    object has the wrong size after the upload. Errors from `content` are propagated.
     """
     name = blob.name
     if object_names.parse_manifest_name(name) is not None:

@@ -57,8 +57,8 @@ class Computing(Closing):
             self._thread.shutdown()
 
     def begin(self, path: Path) -> None:
-        """Start building the canonical file in the background from the snapshot at `path`, which must be complete but
-        does not have to be verified yet.
+        """Start building the canonical database file in the background. The snapshot at `path` must be complete, but
+        does not have to be verified yet. Does nothing if the Rust extension is unavailable.
         """
         # Without the Rust extension, a background thread would only slow down the other threads.
         if native.absent is None:
@@ -117,10 +117,11 @@ class Computing(Closing):
 def compute(
     store: OpenedStore, classification: Classification | None = None, built: CanonicalFile | None = None
 ) -> Computed:
-    """Compute the record classification and canonical file for `store`, reusing whichever the caller provides.
+    """Compute the record classification and the canonical database file for `store`, reusing whichever the caller
+    provides.
 
-    If the source was in the middle of a compaction, the records still to be deleted are known only after all records
-    have been read, so the file is rebuilt without them.
+    If a compaction was in progress, the source still contains records that are due to be deleted. They can be
+    identified only after all records have been read, so the file is then rebuilt without them.
     """
     page_size = store.database.page_size
     if classification is None and native.absent is None:

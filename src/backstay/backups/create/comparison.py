@@ -47,7 +47,9 @@ def _indexed_backup(ledger: RepositoryLedger) -> LastBackup | None:
 
 
 def _compare_with_earlier_host(ledger: RepositoryLedger, max_key_loss: float, found: Compared) -> Break | None:
-    """Check a host's first backup for a history break against the last backup of a previous host, which `admit` recorded."""
+    """If this is the host's first backup, check it for a history break by comparing it with the last backup of a
+    previous host. That backup was recorded by `admit`.
+    """
     if found.memory.remembered:
         return None
     first = found.new
@@ -62,8 +64,10 @@ def _compare_with_earlier_host(ledger: RepositoryLedger, max_key_loss: float, fo
 
 
 def _hold_if_broken(ledger: RepositoryLedger, older: LastBackup, found: Compared, max_key_loss: float) -> Break | None:
-    """Put the `older` backup on hold if the new backup does not continue its history. Drops in the key count are left
-    to `history.retained`, which also sees the backups in between.
+    """Put the `older` backup on hold if the new backup does not continue its history, and return the history break.
+    Does nothing if the cluster already has an open hold or `older` no longer exists.
+
+    Drops in the key count are left to `history.retained`, which also sees the backups in between.
     """
     broken = find_break(found.new.state, older.fingerprint(), older.id, max_key_loss)
     if broken is None or broken.kind.is_deletion or ledger.open_holds():

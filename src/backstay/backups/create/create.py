@@ -398,8 +398,8 @@ def _record(repository: Repository, key: SigningKey, manifest: Manifest, found: 
 def _findings(
     repository: Repository, manifest: Manifest, content: _Content, unstored: Iterable[Finding]
 ) -> tuple[Finding, ...]:
-    """Return findings for what the backup is missing and for related state that could not be saved. The latter are
-    deduplicated because a full disk fails several steps.
+    """Return findings for anything that the backup is missing, and for the related state that could not be saved
+    (`unstored`). The `unstored` findings are deduplicated by code because a full disk makes several steps fail.
     """
     by_code = {finding.code: finding for finding in unstored}
     return (*content.assessed.report.findings, *_missing_slots(repository, manifest), *by_code.values())
@@ -498,8 +498,8 @@ _WORTH_ASKING = 64 << 20
 
 
 def require_room_for_base(source: Buffer, size: int, scratch: Path, location: str) -> None:
-    """Raise `TargetFull` if there is not enough space for a full backup of `source`, whose size excluding free pages is
-    `size` bytes.
+    """Raise `TargetFull` if a full backup of `source` is not expected to fit in the available space. `size` is the size
+    of `source` in bytes, excluding free pages. Small databases are not checked.
 
     `location` is the repository's location. If it is a local directory, the backup is written there directly.
     """

@@ -597,7 +597,8 @@ class StateOfCopy(WriterState):
         for lineage in catalogue.lineages:
             if lineage.head is not None:
                 self.see(lineage.head)
-        # If this fails, the copied repository only retains one additional backup should it ever take over.
+        # Ignore errors. The only consequence is that the copied repository retains one additional backup if it ever
+        # takes over.
         with contextlib.suppress(errors.BackstayError):
             self.remember_copied(source, catalogue.points)
 

@@ -3,11 +3,13 @@
 `make_plan` finds the files and their timestamps, skips those already imported and verifies the rest. `run` opens,
 verifies and commits one file at a time, reporting and skipping bad files.
 
-If a file continues the revision history of the previous file, only the new records are stored; otherwise a new lineage
-is started. Imported backups are never inserted between existing ones, so older files get a separate lineage. Imports
-can safely be repeated: a file is skipped if the cluster has a backup with the same timestamp, even one that is marked
-for deletion, but is imported again once that backup has been pruned. An import does not change this host's state. If
-two imports run concurrently, one of them fails.
+If a file continues the revision history of the previous file, only the new records are stored. Otherwise, a new lineage
+(a chain of backups) is started. Imported backups are never inserted between existing ones, so older files get a
+separate lineage.
+
+Imports can safely be repeated. A file is skipped if the cluster has a backup with the same timestamp, even one that is
+marked for deletion, but is imported again once that backup has been pruned. An import does not change this host's
+state. If two imports store the same backups concurrently, one of them fails.
 """
 
 import contextlib

@@ -1,8 +1,8 @@
 """Create a repository for `backstay init`: test the storage, generate keys and return the secrets that the owner must
 print and keep.
 
-At least two recipients can decrypt the backups, and one of them is kept offline. The root key, which only signs the
-list of trusted hosts and recipients, is also kept offline.
+An encrypted repository has at least two recipients that can decrypt the backups, and the key of one of them is kept
+offline. The root key, which only signs the list of trusted hosts and recipients, is also kept offline.
 """
 
 import random

@@ -36,7 +36,11 @@ def kit_text(kit: RecoveryKit, owner: str, locations: Iterable[str], made: datet
 
 
 def recovery_line(location: str, *, has_identity: bool = True) -> str:
-    """Return the recovery kit comment that shows how to recover from `location` on any machine."""
+    """Return the recovery kit comment for the repository at `location`.
+
+    If the kit contains a private key (`has_identity`), the comment shows a recovery command that works on any machine.
+    Otherwise, it only states the location.
+    """
     if not has_identity:
         return f"# The backups are at {location}"
     recover = suggest(OWN, "sudo backstay recover --from {} --identity THIS-FILE", location)

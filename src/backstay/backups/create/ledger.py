@@ -66,8 +66,10 @@ class RepositoryLedger:
         return stored_backups(read_catalogue(self.repository))
 
     def own_backups_since(self, known: Sequence[LastBackup]) -> Iterator[StoredBackup]:
-        """Yield this host's backups that are newer than `known`: in each lineage, the newest backup in the host's
-        comparison series, and any later ones that were not compared.
+        """Yield the backups that this host has taken since those in `known`.
+
+        Each lineage is searched backwards until the newest backup in this host's comparison series is found. That
+        backup is yielded, along with any later ones that were not checked for a history break.
         """
         if not self.state.has_signing_key():
             return
@@ -102,8 +104,8 @@ class RepositoryLedger:
         # break.
         end = new.sequence if new.lineage == lineage else math.inf
         later = [point for point in earlier if previous < point.sequence < end]
-        # This host may also have taken backups while it could not write its state. Include the last of these, which the
-        # new backup makes appear as already compared.
+        # This host may also have taken backups while it could not write its state. Include the last of them, because
+        # the new backup would make it look as if it had already been compared.
         unremembered = [point.id for point in later if (point.writer, point.comparison) == (new.writer, NOT_COMPARED)]
         waiting = uncompared_points(self.repository, catalogue).union(unremembered[-1:])
         copies = [*self._previous(catalogue, found), *(point for point in later if point.id in waiting)] or earlier[-1:]
@@ -133,8 +135,11 @@ class RepositoryLedger:
         return name
 
     def is_new_host(self, found: Compared, name: str) -> bool:
-        """Check whether this host is unrelated to the host that signed backup `name`. Returns False if the two have
-        shared a lineage or if the operator has revoked the signer.
+        """Check whether this host is unrelated to the host that signed backup `name`, in which case it may be a spare
+        machine.
+
+        Returns False if the two hosts shared a lineage before the recovery. Also returns False if the signer is this
+        host, is unknown or has been revoked.
         """
         own_key = self.state.signing_key().public
         backups = self.backups()

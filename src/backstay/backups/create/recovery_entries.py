@@ -19,8 +19,8 @@ from backstay.repository.repository import Repository
 def recovery_entries(
     repository: Repository, backup: Manifest, state: Fingerprint, remembered: Sequence[LastBackup]
 ) -> list[Entry]:
-    """Return an audit log entry for each recovery since the last backup. `state` is the fingerprint of the new
-    `backup`.
+    """Return an audit log entry for each recovery since the last backup, unless the recovery has already been logged.
+    `state` is the fingerprint of the new `backup`.
 
     A recovery ID that disappears from etcd's data is not logged as a rollback, because reverting a machine has the same
     effect. `recover --rollback` writes its own entry.

@@ -21,7 +21,8 @@ from backstay.repository.retention.break_holds import open_breaks, put_break_hol
 
 
 def retire_former_names(repository: Repository, state: WriterState, settings: BackupSettings, entropy: Entropy) -> None:
-    """Compare a cluster's new backup with the last backup under each of its former names, and retire those names.
+    """Compare a cluster's new backup with the last backup under each of its former names, and retire those names. A
+    name is not retired if it is still in use or its last backup is already on hold because of a history break.
 
     Errors are ignored because the next backup tries again.
     """

@@ -42,8 +42,8 @@ class BackupSettings:
     counts_elsewhere: CountsSince = lambda _: ()
     """A callback that returns the etcd key counts recorded at the cluster's other destinations."""
     settle_accepted: Callable[[Sequence[Finding]], Sequence[Finding]] = lambda findings: findings
-    """A callback that resolves the data loss findings that the operator acknowledged while this destination was
-    unavailable, and returns the remaining findings.
+    """A callback that takes this destination's data loss findings and returns those that are still open. It resolves
+    any loss that the operator acknowledged while this destination was unavailable.
     """
     configured: Collection[str] | None = None
     """The names of all clusters in backstay.toml, or None if unknown. Any other name used for this etcd is treated as a

@@ -16,8 +16,10 @@ from backstay.repository.repository import Repository
 def deletion_notices(
     deletions: Sequence[Deletion], points: Sequence[Manifest], point: Manifest, revision: int
 ) -> Iterator[str]:
-    """Yield a notice for each unresolved deletion that precedes `revision` of the backup `point`, naming the restore
-    point in `points` from before the deletion.
+    """Yield notices for the unresolved deletions that precede `revision` of the backup `point`. Only the `MOST_SHOWN`
+    largest deletions are included.
+
+    Each notice names a restore point in `points` that has the data from before the deletion.
     """
     whole = {one.id for one in points if one.lineage == point.lineage and not one.is_state_only}
     here = (one.saved_in([saved for saved in one.saved_states if saved.backup in whole]) for one in deletions)
@@ -46,8 +48,9 @@ def doubt_about_extra_backup(repository: Repository, point: Manifest, deletions:
 
 
 def has_saved_return(deletions: Sequence[Deletion], previous: int, revision: int) -> bool:
-    """Check whether deleted objects were restored between the backups at revisions `previous` and `revision`, and
-    nothing that was deleted since that deletion is still missing.
+    """Check whether deleted objects were restored between the backups at revisions `previous` and `revision`.
+
+    Returns False if any backed-up namespace or CRD that was deleted at the same time or later is still missing.
     """
     back = [one for one in deletions if one.is_back and previous < (one.restored or 0) <= revision]
     if not back:

@@ -1,5 +1,5 @@
-"""Match a mass deletion warning from a backup with the deletion log entry that has the last restore point before it.
-This module performs no I/O.
+"""Link a mass deletion warning to the matching entry in the deletion log, which records the last restore point before
+the deletion. This module performs no I/O.
 """
 
 from collections.abc import Sequence
@@ -20,8 +20,8 @@ def records_of(event: Event, deletions: Sequence[Deletion]) -> list[Deletion]:
     during = [one for one in deletions if one.saved_contents and since <= one.noticed and one.began_by < until]
     during.sort(key=lambda one: one.revision or 0)
     named = [one for one in during if one.is_namespace and one.name in event.namespaces]
-    # Prefer namespace deletions to drops in the key count, because a drop can start with an unrelated deletion and
-    # appears only after the namespace has become Terminating.
+    # Prefer namespace deletions to drops in the key count. A drop can start with an unrelated deletion, and it appears
+    # only after the namespace has become Terminating.
     massive = [one for one in during if one.massive_at and one.key != MANY_KEYS]
     falls = [one for one in during if one.key == MANY_KEYS]
     return named or massive or falls[-1:]

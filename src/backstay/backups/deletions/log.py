@@ -63,8 +63,8 @@ class Deletion:
     revision: int | None = None
     """The last revision before the deletion, or None if etcd had already compacted it."""
     massive_at: int | None = None
-    """The revision from which the deletion may qualify as a mass deletion. A backup must then count the keys, even if
-    the change archive has the data.
+    """The revision at which enough keys may have been deleted to qualify as a mass deletion. A backup must then be
+    taken to count the keys, even if the change archive has the data.
     """
     is_held: bool = False
     """Whether a mass deletion warning refers to this deletion's restore point, in which case the entry is not removed
@@ -190,11 +190,11 @@ class DeletionLog:
     """
 
     def age_of(self, deletion: Deletion) -> timedelta:
-        """Return the age used for the extra backup quota. A recently restored namespace looks new, so the age of its
-        previous incarnation is used if that is greater.
+        """Return the age of the deleted namespace or CRD for the purpose of rationing extra backups. A recently
+        restored namespace looks new, so its age at the previous deletion is used if that is greater.
 
-        Only one earlier deletion is considered, so that a CI pipeline that reuses an old namespace's name does not use
-        up the quota for old namespaces.
+        Only one earlier deletion is considered. A CI pipeline that reuses an old namespace's name would otherwise use
+        up the extra backups reserved for old namespaces.
         """
         earlier = [one for one in self.deletions if one.key == deletion.key and one.noticed < deletion.noticed]
         return max(one.age for one in (*earlier[-1:], deletion))

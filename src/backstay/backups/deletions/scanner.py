@@ -244,8 +244,8 @@ def _changes_after(inventory: Inventory | None) -> Changes | None:
 
 
 def _dated(client: Client, deleted: Mapping[str, Item], since: int, now: datetime) -> Iterator[Deletion]:
-    """Yield a `Deletion` for each deleted key, including when the deletion began if that is recorded in etcd's history
-    after revision `since`.
+    """Yield a `Deletion` for each deleted key. It includes the start of the deletion if etcd's history after revision
+    `since` still records that.
     """
     source = LiveSource(client)
     compacted = source.compact_revision

@@ -142,7 +142,8 @@ class DeletionSummary:
 def list_deletions(
     deletions: Sequence[Deletion], source: str, cluster: str, *, with_undone: bool = False
 ) -> tuple[ListedDeletion, ...]:
-    """Return the deleted namespaces and CRDs that were backed up and are still missing, largest first.
+    """Return the deleted namespaces and CRDs that were backed up and are still missing, largest first. If `with_undone`
+    is true, those that have since been restored or recreated are included too.
 
     If a name was deleted several times, only the deletion with the most missing objects is listed. `source` is the
     location of the regular backups. `cluster` is empty unless the restore commands must specify it.
@@ -196,7 +197,9 @@ def _continues(accident: Sequence[Deletion], deletion: Deletion) -> bool:
 
 
 def notice_text(listed: Sequence[ListedDeletion], host: str, now: datetime) -> str:
-    """Return the text of a single notification that covers all listed deletions. `host` is the host that sends it."""
+    """Return the text of a single notification about the `listed` deletions. It describes the first `MOST_SHOWN` and
+    gives the number of the others. `host` is the host that sends it.
+    """
     lines = []
     for one in listed[:MOST_SHOWN]:
         saved = one.deletion.saved

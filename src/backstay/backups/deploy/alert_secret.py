@@ -10,14 +10,16 @@ ALERTS = POD_SECRETS / "backstay-alerts"
 
 
 class AlertSecret(NamedTuple):
-    """The `alert` settings to use in the pods, and the original setting for each key of the Secret."""
+    """The `alert` settings to use in the pods, and a mapping from each key of the Secret to the original setting."""
 
     settings: tuple[str, ...]
     keys: Mapping[str, str]
 
 
 def alert_secret(settings: Iterable[str]) -> AlertSecret:
-    """Replace each confidential alert receiver and each reference to a host file with a reference to a key in the Secret."""
+    """Move confidential alert receivers into the Secret. A setting that is confidential or refers to a file on the host
+    is replaced with a reference to a key in the Secret.
+    """
     result = []
     keys = {}
     for number, setting in enumerate(settings, start=1):

@@ -34,7 +34,8 @@ class Deployment:
     * `pki`: the TLS certificates and key for etcd.
     * `authorities`: the CA certificates of the storage services.
     * `places`: the local repository directories.
-    * `credentials`: the URL schemes of repositories that need credentials (`s3`, `az`, `gs`, `sftp`).
+    * `credentials`: the URL schemes of repositories (`s3`, `az`, `gs`, `sftp`) and the key management services that
+      need credentials.
     * `companions`: the control-plane files to store with each backup, as paths or layout names.
     * `longest`: the time limit for a run.
     * `has_archive`: whether a second, long-running process archives every change.
@@ -82,8 +83,9 @@ class Deployment:
     def timer_minutes(self) -> int:
         """The interval of the systemd timer or the CronJob, in minutes.
 
-        etcd keeps its revision history for five minutes. Two runs must start within that time after a change, in case
-        the first run fails.
+        It is at most two minutes if the agent detects deletions or keeps changes, because Kubernetes compacts etcd's
+        revision history after five minutes. Two runs must start within that time after a change, in case the first run
+        fails.
         """
         return min(self.minutes, 2) if self.notices_deletions or self.keeps_changes else self.minutes
 

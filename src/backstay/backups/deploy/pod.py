@@ -28,7 +28,9 @@ KubernetesObject = dict[str, Any]
 
 SYSTEM = "kube-system"
 SERVICE_USER = 1001
-"""The UID that most etcd pods run as. The backup pods use it too because a recovery reads the backups as etcd's user."""
+"""The UID that most etcd pods run as. For an etcd behind a Service, it is also the default UID of the backup pods,
+because a recovery reads the backups as etcd's user.
+"""
 CONFIGURATION = PurePosixPath("/etc/backstay")
 SIGNING_KEY = PurePosixPath("/run/secrets/backstay/signing.key")
 IDENTITY = PurePosixPath("/run/secrets/backstay-identity/operator.key")

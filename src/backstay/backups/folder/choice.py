@@ -3,9 +3,10 @@
 Files are ordered by the dates in their names. Undated files are ordered by revision, because `cp` resets modification
 times. An error is raised if the choice is ambiguous:
 
-* The directory contains several clusters, unless the other clusters' files are older than the two newest files of the
-  cluster with the most files.
-* An undated file has diverged from the others, for example after a restore, so revisions do not determine the order.
+* The directory contains snapshots of several clusters and no cluster was specified. However, if one cluster has most of
+  the dated files, including the two newest, the others are ignored as leftovers.
+* The dates do not determine the order, and neither do the revisions, because the revision history has diverged (for
+  example, after a restore).
 * A newer file cannot be read and may be valid.
 """
 
@@ -44,8 +45,8 @@ class Wanted(NamedTuple):
         )
 
     def fits(self, file: SnapshotFile) -> bool:
-        """Check whether `file` matches the requested revision, falls within the requested period, or is no later than
-        the requested time.
+        """Check whether `file` matches `--at`: it must have the requested revision, fall within the requested period,
+        or be no later than the requested time.
         """
         if self.span is None:
             return self.revision is None or file.revision == self.revision
@@ -56,8 +57,8 @@ NEWEST = Wanted()
 
 
 class Choice(NamedTuple):
-    """The selected file, the newer files that were skipped as unusable, and the older valid files of the same cluster.
-    Both lists are sorted newest first.
+    """The selected file and its alternatives. `passed_over` lists the newer files that were skipped as unusable, and
+    `older` lists the older matching files of the same cluster. Both are sorted newest first.
     """
 
     file: SnapshotFile
@@ -185,8 +186,8 @@ def _are_strays(found: Survey, largest: Cluster, others: Sequence[Cluster]) -> b
 
 
 def _oldest_first(files: Sequence[SnapshotFile], cluster: Cluster, folder: str) -> list[SnapshotFile]:
-    """Sort `files` from oldest to newest. Dated files are ordered by time, and each undated file is inserted after the
-    last file whose revision is not higher.
+    """Sort `files` from oldest to newest. Dated files are ordered by time. Each undated file is inserted after the last
+    file that has the same or a lower revision.
     """
     ordered = _dated(files)
     undated = sorted((file for file in files if not file.is_dated), key=_revision)

@@ -91,7 +91,7 @@ class ClusterSorter:
 
 
 def foreign_files(clusters: Sequence[Cluster]) -> list[str]:
-    """Return one message for each cluster other than the first, listing the files that belong to it."""
+    """Return one message for each cluster other than the first. The message names up to three of that cluster's files."""
     sentences = []
     for cluster in clusters[1:]:
         named = ", ".join(shown(path) for path in sorted(cluster.files)[-_MOST_NAMED:])

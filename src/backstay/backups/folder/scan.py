@@ -91,7 +91,8 @@ class BucketFolder:
 def find_candidates(sources: Sequence[Path | BucketFolder]) -> list[Candidate]:
     """Return the specified files and the files in the specified directories, without duplicates.
 
-    Raise `SourceNotFound` if a path does not exist. An unreadable directory also raises an error.
+    Raise an error if a specified path does not exist (`SourceNotFound`) or a specified directory cannot be read. An
+    unreadable subdirectory is returned as an unreadable candidate.
     """
     found: dict[Path, Candidate] = {}
     for source in sources:
@@ -126,8 +127,8 @@ def series_of(path: Path) -> str:
 
 
 def has_snapshots(folder: Path) -> bool:
-    """Check whether there are snapshot files, valid or not, in or below `folder`. Return False for a repository or a
-    data directory.
+    """Check whether there are snapshot files, valid or not, in or below `folder`. Return False if `folder` is a
+    repository or a data directory, or if it contains a repository and only one snapshot.
     """
     with suppress(OSError, errors.BackstayError):
         if is_repository(folder) or is_data_directory(folder):

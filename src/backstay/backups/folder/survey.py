@@ -1,4 +1,4 @@
-"""Verify the snapshot files in a directory and assign an `Outcome` to each. A file's outcome is `UNREAD` until it has
+"""Verify the snapshot files in a directory and assign a `FileCondition` to each. A file remains `UNREAD` until it has
 been checked.
 """
 
@@ -47,7 +47,7 @@ class FileCondition(Enum):
     DAMAGED = "damaged"
     UNFINISHED = "unfinished"
     UNREADABLE = "unreadable"
-    """The file cannot be read because of missing permissions or a missing decryption key."""
+    """The file cannot be read, for example because permissions or a decryption key are missing."""
     UNREAD = "not read"
 
 
@@ -125,10 +125,15 @@ def survey(
 ) -> Survey:
     """Verify the snapshots in `sources`, a list of files and directories. Errors from `find_candidates` are propagated.
 
-    Reading a year of snapshots is too slow for a command that needs only one. With `newest_before`, a large directory
-    is therefore verified only partially: all undated files and, for each file name pattern, the newest valid files
-    overall and the newest before that time. The 4th, 8th, 16th and so on are also sampled, in case the newest files
-    belong to a new cluster. If several clusters are found, all files are verified.
+    Reading a year of snapshots is too slow for a command that needs only one. If `newest_before` is set and the
+    directory is large, only these files are verified:
+
+    * All undated files.
+    * For each file name pattern, the newest files until two valid ones are found. This is done separately for the files
+      before and after `newest_before`.
+    * A sample of older files (the 4th, 8th, 16th and so on), in case the newest files belong to a new cluster.
+
+    If these files belong to several clusters, all files are verified.
     """
     found = find_candidates(sources)
     listed = [_listed(candidate, now) for candidate in found if candidate.kind is not FileRole.BESIDE]
@@ -160,7 +165,9 @@ def survey(
 
 
 def with_hashes_compared(found: Survey) -> Survey:
-    """Return `found` with each undecryptable file marked as corrupt if it does not match its metadata file."""
+    """Check encrypted files that have no decryption key against their metadata files. Return a copy of `found` in which
+    files that do not match are marked as corrupt.
+    """
 
     def compared(file: SnapshotFile) -> SnapshotFile:
         flaw = flaw_beside(file.path) if file.is_locked else ""

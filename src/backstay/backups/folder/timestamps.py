@@ -136,8 +136,8 @@ def dated_path(path: PurePath, changed: datetime, zone: tzinfo = UTC, *, order: 
 
 
 def dated_locally(path: PurePath, changed: datetime, *, order: DateOrder | None = None) -> DatedName | None:
-    """Return the time in `path` interpreted as this host's local time, or None unless the modification time `changed`
-    confirms it. Raise `UnclearDate` if the date is ambiguous.
+    """Return the time in `path`, interpreted as this host's local time. Return None if the modification time `changed`
+    does not confirm that interpretation. Raise `UnclearDate` if the date is ambiguous.
     """
     dated_name = dated_path(path, changed, changed.astimezone().tzinfo or UTC, order=order)
     return dated_name if timedelta(0) <= changed - dated_name.time <= _LONGEST_SAVE else None
@@ -207,7 +207,10 @@ def _day_of(year: int, day: int, month: int) -> Iterator[date]:
 
 
 def _chosen(candidates: Sequence[date], text: str, changed: date, order: DateOrder | None) -> date:
-    """Resolve an ambiguous date using `order` if given, or otherwise the file's modification date."""
+    """Resolve an ambiguous date. Use `order` if it is given. Otherwise, read a date with dots as day first, and for
+    other dates choose the interpretation within a day of the file's modification date. Raise `UnclearDate` if the date
+    is still ambiguous.
+    """
     days = tuple(dict.fromkeys(candidates))
     if len(days) == 1:
         return days[0]

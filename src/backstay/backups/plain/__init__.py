@@ -1,7 +1,6 @@
-"""Plain backups, in which each run writes a dated, verified snapshot file with a metadata file and deletes expired
-ones.
+"""Plain backups: each backup is a dated, verified snapshot file with an accompanying metadata file.
 
-The last valid backup is never deleted.
+Expired backups are deleted after each new backup, but the last valid backup is never deleted.
 """
 
 __all__: list[str] = []

@@ -139,9 +139,9 @@ def _with_result(parcel: Parcel, found: Compared, held: Collection[str]) -> Parc
 def _compare_across_disks(ledger: PlainLedger, absent: LastBackups, max_key_loss: float, found: Compared) -> None:
     """Compare backups across disks that are rotated at the same mount point.
 
-    The last backup on each disk cannot expire normally, because the backup that confirms it is on the next disk. Its
-    fingerprint is therefore kept in `absent` and compared when the disk is mounted again. If an error occurs, the
-    backup is kept.
+    A backup may expire only after a later backup has been compared with it, but the successor of the last backup on a
+    disk is written to the next disk. The fingerprint of that last backup is therefore kept in `absent` and compared
+    when its disk is mounted again. If an error occurs, the backup is kept.
     """
     if not found.comparison.series:
         return

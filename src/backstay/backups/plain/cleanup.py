@@ -94,8 +94,8 @@ def clean(
 
 
 def _extras_of_deletions(destination: Destination, backups: Iterable[Held]) -> Iterator[str]:
-    """Yield the extra backups that directly follow a backup held because of a deletion. They contain the data from just
-    before the deletion.
+    """Yield the names of the extra (unscheduled) backups that directly follow a held backup, if the hold was placed
+    because keys were deleted. These backups contain the data from just before the deletion.
     """
     held = ""
     for file in sorted((backup.file for backup in backups), key=lambda file: file.saved):
@@ -126,11 +126,11 @@ def _delete_record(destination: Destination, backup: str, companions: Collection
 def _keep_proofs(
     destination: Destination, backups: dict[str, Held], released: Collection[str], keep: Collection[str]
 ) -> frozenset[str]:
-    """Write a release marker for each backup in `keep` whose confirming later backup is about to be deleted, and return
-    their names.
+    """Write release markers for the backups in `keep` that need one, and return the names of those backups.
 
-    Holds are treated as already removed, because only a later backup's metadata shows that removing a hold releases the
-    backup.
+    A backup may expire only after a later backup has been compared with it. If that later backup is about to be
+    deleted, the marker preserves the result. Retention holds are ignored here, because only the later backup's metadata
+    shows that removing a hold releases the backup.
     """
     unheld = {name: replace(held, file=replace(held.file, is_held=False)) for name, held in backups.items()}
     names = uncompared_files([unheld[name] for name in keep], released) - uncompared_files(unheld.values(), released)

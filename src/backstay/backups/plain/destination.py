@@ -72,7 +72,8 @@ class Holdings:
 
 
 def examine(destination: Destination, cluster: Origin = ANY) -> Holdings:
-    """List the backups at `destination`, checking each against its metadata file and whether it belongs to `cluster`.
+    """List the backups at `destination`. Check each backup against its metadata file and determine whether it belongs
+    to `cluster`.
 
     Storage errors are propagated.
     """
@@ -101,8 +102,8 @@ def examine(destination: Destination, cluster: Origin = ANY) -> Holdings:
 
 
 def stored_backups(backups: Iterable[Held]) -> list[StoredBackup]:
-    """Convert the backups created by backstay to `StoredBackup` objects for `history.proof`. Plain backups have no
-    signer and one lineage per cluster.
+    """Convert the backups created by backstay to `StoredBackup` objects for `history.proof`. Plain backups are not
+    signed, and all backups of a cluster form a single chain (lineage).
     """
     return [
         StoredBackup(file.name, _lineage_of(backup), "", file.saved, backup.recorded.comparison)

@@ -66,7 +66,7 @@ def make_name(saved: datetime, *, compressed: bool = False, encryption: str = ""
 
 
 def free_time(saved: datetime, taken: Collection[str]) -> datetime:
-    """Return `saved`, advanced to the next second that is not used by a name in `taken`. Collisions can occur if the
+    """Return `saved`, or the next free second if a name in `taken` already uses that time. Collisions can occur if the
     clock was set back.
     """
     stamps = {found["stamp"] for name in taken if (found := _NAME.fullmatch(name)) is not None}

@@ -21,8 +21,9 @@ from backstay.policy.plain_retention import Whose
 
 
 def files_before_gaps(holdings: Holdings, cluster: Origin, remembered: Sequence[LastBackup] = ()) -> list[str]:
-    """Return the names of the backups of `cluster` that no later backup was compared with. This is the equivalent of
-    `points_before_gaps` for plain backups.
+    """Return the names of the backups of `cluster` that were never compared with the backups after them. Backups that
+    have a retention hold or are listed in `remembered` are omitted. This is the equivalent of `points_before_gaps` for
+    plain backups.
     """
     own = {one.file.name: one for one in holdings.backups if by_name(cluster).whose(one.origin) is not Whose.ANOTHER}
     held = {name for name, backup in own.items() if backup.file.is_held}

@@ -100,8 +100,8 @@ class PlainDeletionHolds:
 def held_file_findings(
     destination: Destination, name: str, cluster: Origin, host: LastBackups | None = None
 ) -> list[Finding]:
-    """Return a finding for each held backup of `cluster`. `name` is the display name of the destination. Storage errors
-    are propagated.
+    """Return a finding for each backup of `cluster` that has a retention hold, unless all lost keys have been restored.
+    `name` is the display name of the destination. Storage errors are propagated.
     """
     findings: list[Finding] = []
     for holds in _holds_by_break(destination, cluster):
@@ -141,8 +141,8 @@ def _open_hold(destination: Destination, backup: str, hold: HoldFile, kept: Kept
 def _kept(
     destination: Destination, backup: str, kind: BreakKind | None, last: str, cluster: Origin, host: LastBackups | None
 ) -> KeptBackup | None:
-    """Describe a backup that is held because of a history break, or return None for a manual hold. `last` is the newest
-    backup held for the same break.
+    """Describe a backup that is held because of a history break. `last` is the newest backup held for the same break.
+    Return None if the hold is manual or the backup no longer exists.
     """
     parsed = ((blob.name, parse_name(blob.name)) for blob in destination.store.list(PREFIX))
     times = {name: file.saved for name, file in parsed if file is not None and not file.is_record}

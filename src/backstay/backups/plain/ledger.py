@@ -65,8 +65,8 @@ class PlainLedger:
         return stored_backups(examine(self.destination, self.cluster).backups)
 
     def own_backups_since(self, known: Sequence[LastBackup]) -> Iterator[StoredBackup]:
-        """Yield the backups that belong to this host's series or to no series, newest first. Metadata older than the
-        oldest backup in `known` is not read.
+        """Yield this host's backups, newest first. They are recognised by the series ID in their metadata, and backups
+        with an empty series ID are included too. Backups older than the oldest one in `known` are not read.
         """
         first = min(backup.name for backup in known)
         for blob in reversed(self.destination.store.list(PREFIX)):
@@ -108,10 +108,10 @@ class PlainLedger:
         return digest_of(self._records[name]) if name in self._records else ""
 
     def is_new_host(self, found: Compared, name: str) -> bool:
-        """Check whether this host is a different one from the host that took the backup `name`.
+        """Check whether the backup `name` was taken by a different host.
 
-        The host is not new if it has recorded a backup from before the recovery that lists the member from which `name`
-        was taken.
+        Plain backups are not signed, so this relies on the backups that this host recorded before the recovery. The
+        host is the same if one of those backups is `name`, or lists the etcd member that `name` was taken from.
         """
         state = found.new.state
         recovery = deciding_recovery(state, self.id_of(name))
@@ -136,8 +136,8 @@ class PlainLedger:
     def known_breaks(self) -> KnownBreaks:
         """Return the known history breaks.
 
-        A hold only counts once a metadata file refers to it. If a run is killed, the next backup's metadata therefore
-        lists the holds that the killed run created.
+        A retention hold counts only after a metadata file refers to it. If a backup is killed after creating holds, the
+        next backup therefore finds the break again and lists those holds in its metadata.
         """
         holdings = examine(self.destination, by_name(self.cluster))
         named = {name for backup in holdings.backups for name in backup.recorded.held}

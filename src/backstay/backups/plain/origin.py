@@ -28,10 +28,11 @@ class Origin:
         return Whose.OWN if known or self.members & recorded.members else Whose.UNKNOWN
 
     def completed(self, recorded: Collection[Origin]) -> Origin:
-        """Return this origin with a missing cluster ID and member IDs filled in from the metadata of existing backups.
+        """Fill in the cluster ID and member IDs from the metadata of existing backups, unless the cluster ID is already
+        known.
 
-        Backups are matched by cluster name. If the name is also unknown, all backups at the destination are used,
-        provided that they belong to a single cluster.
+        Backups are matched by cluster name. If the name is also unknown, all backups at the destination are used. The
+        origin is returned unchanged if those backups have different cluster IDs.
         """
         if self.cluster:
             return self

@@ -66,8 +66,8 @@ def _replace(store: BlobStore, name: str, content: Content, sha256: str | None) 
 def write_off_files(
     repository: Repository, plan: RepairPlan, key: SigningKey, *, cluster: str, now: datetime, entropy: Entropy
 ) -> None:
-    """Record the lost files as written off so that the manifest chains are valid again. `cluster` is the cluster name
-    to use for a backup lineage that has been lost entirely.
+    """Record the lost files as written off so that the manifest chains are valid again. If all manifests of a chain (a
+    lineage) are lost, `cluster` is used as its cluster name.
     """
     for name in plan.lost_holds:
         reason = f"replaces the damaged {name}, whose backups are unknown"
@@ -77,15 +77,16 @@ def write_off_files(
     for gap in sorted(plan.losses.manifests, reverse=True):
         if head_number(repository, gap.lineage) <= gap.last:
             _close_gap(repository, gap, key, cluster=clusters.get(gap.lineage, cluster), now=now)
-    # Report the lost data files so that no host bases a new backup on them, even if it has not read them itself.
+    # Report the lost data files as corrupt so that no host bases a new backup on them, including hosts that have never
+    # read them.
     for name in filter(object_names.is_run, plan.losses.files):
         repository.damage_reports.add(name)
     put_write_off(repository, plan.losses, key, now=now, entropy=entropy)
 
 
 def _close_gap(repository: Repository, gap: ManifestRange, key: SigningKey, *, cluster: str, now: datetime) -> None:
-    """Write an empty commit after the lost manifests at the end of a lineage, so that a new backup does not reuse the
-    ID of a lost one.
+    """Write an empty commit after lost manifests at the end of a manifest chain, so that a new backup does not reuse
+    the ID of a lost one.
     """
     manifest = Manifest(
         lineage=gap.lineage,
@@ -117,8 +118,8 @@ def write_off_backups(repository: Repository, plan: RepairPlan, key: SigningKey,
             if not own:
                 continue
             _log.info("%s of %s", kind.__name__, ", ".join(point.id for point in own))
-            # Preserve the retention window, because the next retention plan reads it from the last commit of each kind
-            # to detect a shortened policy.
+            # Repeat the current retention window in this commit. The next retention plan reads the window from the last
+            # commit of each kind to detect whether the policy was shortened.
             promised = promised_before(plan.catalogue, own[0].cluster)
             window = int((promised.window if kind is Expiry else promised.history).total_seconds())
             change = kind(points=tuple(sorted(point.sequence for point in own)), plan="", reason=_REASON, window=window)

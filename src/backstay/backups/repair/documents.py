@@ -53,7 +53,8 @@ def repository_id(store: BlobStore) -> str | None:
 
 
 def overlay_documents(view: OverlayStore, copies: Sequence[BlobStore], prefixes: Sequence[str], own_id: str) -> None:
-    """Add to `view` the documents under `prefixes` that are missing or corrupt in `view` but intact in one of `copies`.
+    """Find documents under `prefixes` that are missing or corrupt in `view`, and overlay them with intact versions from
+    `copies`.
 
     Only documents of the repository `own_id` are used, because old object versions in a bucket may belong to an earlier
     repository.
@@ -65,8 +66,8 @@ def overlay_documents(view: OverlayStore, copies: Sequence[BlobStore], prefixes:
 
 
 def overlay_hidden_ends(repository: Repository, view: OverlayStore, versions: Sequence[BlobStore]) -> None:
-    """Add to `view` any deleted manifests that follow the last existing manifest of their lineage. These deletions
-    leave no gap, so they are found from old object versions.
+    """Add to `view` any manifests that were deleted from the end of a manifest chain. These deletions leave no gap in
+    the sequence numbers, so they are detected from old object versions.
     """
     ends = {lineage: sequences[-1] for lineage, sequences in listed_manifests(repository).items()}
     for store in versions:
@@ -130,8 +131,8 @@ def lost_manifests(repository: Repository, seen: SeenManifests) -> tuple[Manifes
 
 
 def _missed_sequence(repository: Repository, lineage: str, seen: SeenManifests) -> int:
-    """Return the sequence number of the last manifest seen by this host if that manifest is now missing or has changed,
-    otherwise 0.
+    """Check the newest manifest that this host has seen in `lineage`. Return its sequence number if it is now missing
+    or has changed, or 0 otherwise.
     """
     try:
         if lineage in seen:

@@ -94,8 +94,8 @@ def _description(
 
 
 def _newest_trust(store: BlobStore, repository_id: str, roots: tuple[str, ...]) -> Trust | None:
-    """Return the latest trust document, or None if there is none. Each trust document is self-contained, so earlier
-    ones are not needed.
+    """Return the latest trust document. Each trust document is self-contained, so earlier ones are not needed. Return
+    None if there is no trust document, or if the latest is the repository's first one and is corrupt.
     """
     number = max((object_names.trust_number(blob.name) or 0 for blob in store.list(object_names.TRUST)), default=0)
     if not number:

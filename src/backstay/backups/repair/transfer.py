@@ -50,8 +50,10 @@ class Transfer:
 def find_transfers(
     plan: RepairPlan, earlier: Sequence[Manifest], gaps: Sequence[ManifestRange], name: str, source: Repository
 ) -> list[Transfer]:
-    """Return the backups in `source` that can replace lost backups: those written off by `plan` or an earlier repair,
-    and those that fall within `gaps`.
+    """Return the backups in `source` that can replace lost backups.
+
+    A backup is lost if `plan` or an earlier repair wrote it off, or if its manifest falls within `gaps`. Extra
+    (unscheduled) backups that lose their revision history are also replaced if `source` still has that history.
     """
     catalogue = plan.catalogue
     lost_ids = {point.id for point in plan.write_off}

@@ -1,8 +1,9 @@
 """Find the snapshot files on this host for `doctor` and `recover`, without modifying anything.
 
-The search covers common backup directories, any specified directories, and their dated subdirectories. Snapshots are
-recognised by their headers because backup scripts use many naming schemes. Files are listed newest first. Each gets a
-quick check, and the newest also has its SHA-256 verified.
+The search covers common backup directories, any specified directories, and their immediate subdirectories. Snapshots
+are recognised mainly by their headers because backup scripts use many naming schemes. Files are listed newest first.
+Each uncompressed, unencrypted file gets a quick check, and the SHA-256 checksum is verified only for the newest file in
+each directory.
 """
 
 import hashlib
@@ -52,8 +53,8 @@ class BackupFile:
     size: int
     problem: str = ""
     revision: int | None = None
-    """The snapshot's revision, or None if the file is compressed or encrypted and has no metadata file that records the
-    revision.
+    """The snapshot's revision, or None if the file failed the quick check. For a compressed or encrypted file, the
+    revision is taken from the metadata file and is None if there is no valid metadata.
     """
     cluster: str = ""
     """The cluster ID from the `.json` metadata file, or an empty string if unknown."""
@@ -77,8 +78,9 @@ class BackupFacts:
 def find_backup_files(
     host: Host, named: Iterable[Path], data_dir: Path | None, silent: Sequence[Mount] = ()
 ) -> tuple[BackupFacts, ...]:
-    """Find the backups on this host. The result includes every directory in `named`, plus each default directory that
-    contains backups.
+    """Find the backups on this host. The result includes the directories in `named`, even if they are empty, and the
+    default directories that contain backups. Directories inside `data_dir` or on an unresponsive mount (`silent`) are
+    skipped.
     """
     named = tuple(named)
     directories = dict.fromkeys([*named, *(host.path(usual) for usual in USUAL_DIRECTORIES)])
@@ -95,8 +97,8 @@ def find_backup_files(
 
 
 def problem_of(path: Path, *, with_digest: bool) -> str:
-    """Check a snapshot file and return a description of the problem, or an empty string if there is none. Only the
-    start and end of the file are read unless `with_digest` is set.
+    """Check a snapshot file and return a description of the problem, or an empty string if none is found. Only the
+    start and end of the file are read unless `with_digest` is set. Compressed and encrypted files are not checked.
     """
     return _check(path, with_digest=with_digest)[0]
 
@@ -130,7 +132,9 @@ def _read_record(path: Path) -> tuple[str, str, BackupRecord | None]:
 
 
 def _files_below(directory: Path, silent: Sequence[Mount]) -> Iterator[Path]:
-    """Yield the files in a directory and its immediate subdirectories, because some tools create one subdirectory per date."""
+    """Yield the files in a directory and its immediate subdirectories, because some tools create one subdirectory per
+    date. Subdirectories that are etcd data directories are skipped.
+    """
     for entry in (child for child in _entries(directory) if not is_below(child, silent)):
         try:
             if file_status.is_file(entry):

@@ -83,8 +83,8 @@ def drill_point(
 
 
 def _content_of(point: PointReader) -> Hashable:
-    """Return a cache key that covers everything that determines the restored file or is compared with it. The digests
-    in the key are checked by `verify_records`.
+    """Return a cache key for a drill. It covers all inputs to the restored file and all values that the file is
+    compared with. `verify_records` checks the digests in the key.
     """
     facts = point.facts
     entries = hashlib.sha256()

@@ -86,8 +86,8 @@ class RestoredContent:
 
 @dataclass(frozen=True, slots=True)
 class Duration:
-    """The expected duration of a restore in seconds. `measured` is the time of the verification that measured it, or
-    None if it is an estimate.
+    """The expected duration of a restore, in seconds. `measured` is when the duration was measured, or None if it is an
+    estimate.
     """
 
     seconds: float
@@ -153,8 +153,10 @@ def _one_line(value: object) -> str:
 
 
 def duration(manifest: Manifest, facts: PointFacts, known: Sequence[Fact]) -> Duration:
-    """Return the expected restore time of a backup. Use the time measured when it or the nearest backup was last
-    verified, or fall back to an estimate based on size.
+    """Return the expected restore time of a backup.
+
+    Use the time measured by the backup's last verification, or by a verification of the nearest backup in the same
+    chain. If there is no measurement, estimate the time from the size.
     """
     best: tuple[int, datetime, float, str] | None = None
     for fact in known:

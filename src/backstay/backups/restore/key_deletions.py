@@ -93,8 +93,8 @@ class Clock:
         return before, self._observations[index] if index < len(self._observations) else None
 
     def are_close(self, earlier: int, later: int) -> bool:
-        """Check whether two revisions were written within a minute of each other. Return False if uncertain, so that
-        the user is asked.
+        """Check whether two revisions were probably written within a minute of each other. Return False if there are
+        too few timestamps to estimate this, so that the user is asked.
         """
         before, after = self.around(earlier)
         _, after_later = self.around(later)

@@ -79,8 +79,8 @@ def rebuild(
         with point.watched(progress.advance):
             found = None
             if native.absent is None:
-                # If the file's SHA-256 was recorded, it already covers the records, so the digests are checked as well
-                # only during verification.
+                # The recorded SHA-256 of the file already covers the records. If it applies to this revision, the
+                # record digests are checked only during verification.
                 is_digested = point.has_digest and (not is_promised or is_verification)
                 found = sorted_point(point, at, spill, entropy, SilentProgress(), stack, is_digested=is_digested)
             records, leases = found or _sorted(point, at, spill, entropy, stack)
@@ -202,7 +202,7 @@ def _lease_of(record: StoredRecord) -> int:
 def _with_leases(
     entries: Iterable[BucketElement], attached: Set[int], granted: Mapping[int, int]
 ) -> Iterator[BucketElement]:
-    """Return the elements of the non-key buckets, adding an entry for each lease in `attached` that is missing.
+    """Return the elements of all buckets other than `key`, adding any leases in `attached` that are missing.
 
     `granted` maps lease IDs to their TTL in seconds, where known.
     """

@@ -90,7 +90,9 @@ class RestoredPoint:
     directory_plan: RestorePlan | None = None
     directory: snapshot_restore.RestoreResult | None = None
     closed_gaps: str = ""
-    """The message from `describe_closed_gaps`, if a backup with gaps in its key versions was restored to a file."""
+    """A notice from `describe_closed_gaps`. It is set only when restoring to a file, and only if gaps in the key
+    versions had to be closed.
+    """
 
 
 def is_directory_target(text: str) -> bool:
@@ -126,8 +128,8 @@ def restore(
 ) -> RestoredPoint:
     """Execute the restore described by `plan`. No output is left behind on failure.
 
-    Raise `TargetFull` before reading any data if there is not enough disk space, or `PointUnproven` if verification
-    fails. Read and write errors are propagated.
+    Raise `TargetFull` if there is not enough disk space. When the backup's own revision is restored, this is checked
+    before any records are read. Raise `PointUnproven` if verification fails. Read and write errors are propagated.
     """
     began = clock.monotonic()
     point = point.to_restore(plan.revision)
@@ -199,7 +201,8 @@ def _place(plan: PointPlan) -> Path:
 
 
 def _require_room(plan: PointPlan, spilled: int, disk: Disk) -> None:
-    """Raise `TargetFull` if there is not enough disk space for the target and its temporary files.
+    """Raise `TargetFull` if there is not enough disk space for the target and its temporary files. Except in a drill,
+    the check is skipped when restoring a revision other than the backup's own.
 
     `spilled` is the size of the temporary sort file, which is deleted before the database is copied for additional
     members.
@@ -225,7 +228,7 @@ def _write(
     point: PointReader, plan: PointPlan, *, disk: Disk, entropy: Entropy, progress: Progress
 ) -> tuple[Rebuilt, bytes, int]:
     """Write the snapshot file, verify it by reading it back, and then give it its final name. Return the rebuild
-    result, the SHA-256 and the last version gap.
+    result, the SHA-256 and the revision of the last gap in key versions (0 if there is none).
     """
     target = plan.target
     with (

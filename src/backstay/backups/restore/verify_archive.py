@@ -1,4 +1,4 @@
-"""Verify the change archive, which contains the changes after each backup that the next backup does not include."""
+"""Verify the change archive, which stores the writes made between one backup and the next."""
 
 from collections.abc import Sequence
 
@@ -13,7 +13,9 @@ from backstay.repository.repository import Repository
 
 
 def archive_findings(repository: Repository, points: Sequence[Manifest]) -> Sequence[Finding]:
-    """Read every archive batch that follows a backup in `points`, and return findings for those that are corrupt or unreadable."""
+    """Read the archive batches that follow the backups in `points`, and return findings for corrupt or unreadable
+    batches. Batches that a repair has written off are not reported.
+    """
     timeline = Timeline(repository, points)
     batches = [batch for window in timeline.windows for batch in window.batches]
     problems = list(timeline.damage)

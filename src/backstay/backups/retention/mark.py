@@ -101,10 +101,11 @@ def apply(repository: Repository, plan: Plan, key: SigningKey, *, now: datetime)
 def mark_by_hand(
     repository: Repository, catalogue: Catalogue, points: Sequence[Manifest], key: SigningKey, *, now: datetime
 ) -> dict[str, Manifest]:
-    """Mark backups for deletion on the user's behalf, skipping those already marked manually, and return each backup's
-    mark keyed by ID. Raise the same errors as `apply`.
+    """Mark backups for deletion at the user's request, and return each backup's deletion mark keyed by backup ID.
+    Backups that were already marked manually are skipped. Errors are the same as for `apply`.
 
-    A mark set by the retention policy is replaced, because any host would remove it if retention were extended.
+    A mark that was set by the retention policy is replaced with a manual one, because policy marks are removed
+    automatically if retention is extended.
     """
     require_maintainer(repository, key)
     marks: dict[str, Manifest] = {}
@@ -195,8 +196,8 @@ def _commit_changes(
 
 
 def recallable(catalogue: Catalogue, sizes: Mapping[str, int]) -> tuple[Manifest, ...]:
-    """Return the backups that `undelete` accepts: those from `marked_points`, and those whose revision history was
-    dropped but is still stored.
+    """Return the backups that `undelete` accepts. These are the backups from `marked_points`, plus backups whose
+    revision history has been dropped but not yet deleted from storage.
 
     `sizes` maps each stored data file to its size.
     """
@@ -220,7 +221,7 @@ def commit_change(
     slots: tuple[SlotReference, ...] = (),
     only_after_backups: bool = True,
 ) -> Manifest:
-    """Commit a change to a backup lineage.
+    """Commit a change to a lineage (a cluster's chain of manifests).
 
     `since` is the sequence number of the last manifest that the caller read. Raise `RetentionChanged` if anything other
     than a backup has been committed since then. If `only_after_backups` is false, a new backup also raises that error.

@@ -93,7 +93,7 @@ def _by_merged_run(lineage: Lineage) -> Mapping[str, Sequence[Manifest]]:
 
 
 class Compactions:
-    """Looks up and caches the compact revisions of the backups in a lineage."""
+    """Looks up and caches the compact revision of each backup in a backup chain."""
 
     def __init__(self, repository: Repository, lineage: Lineage, sizes: Mapping[str, int]) -> None:
         self._repository = repository

@@ -47,8 +47,11 @@ class Locked:
 
 
 class _Span(NamedTuple):
-    """The lock period of an object: the time of the first backup that needs it (`start`), the lock expiry for that
-    backup (`given`), and the latest expiry required by any backup (`until`).
+    """The lock period of an object.
+
+    * `start`: the time of the first backup that needs the object.
+    * `given`: the lock expiry for that first backup.
+    * `until`: the latest lock expiry that any backup requires.
     """
 
     start: datetime
@@ -104,8 +107,8 @@ def extend_locks(repository: Repository, points: Iterable[Manifest], policy: Pol
 def lock_holds(repository: Repository, now: datetime, *, renew_all: bool = False) -> Locked:
     """Set or renew the object locks on each active retention hold and its backups.
 
-    The hold file is locked last, so its lock shows whether a renewal is due. Pass `anew` to lock everything again after
-    files have been replaced.
+    The hold file is locked last, so its lock shows whether a renewal is due. Set `renew_all` to lock everything again
+    after files have been replaced.
     """
     store = repository.store
     if store.features().locks is Answer.NO:
@@ -177,8 +180,8 @@ def _root_documents(repository: Repository) -> tuple[str, ...]:
 
 
 def _present_slots(repository: Repository, listed: str) -> list[str]:
-    """If `listed` is a key slot, return the names of its epoch's slots for the current recipients. A manifest lists
-    only the slots that existed when it was written.
+    """If `listed` is a key slot (a data key encrypted to one recipient), return the slot names of the same data key for
+    all current recipients. This is needed because a manifest lists only the slots that existed when it was written.
     """
     if (epoch := object_names.slot_epoch(listed)) is None:
         return []
@@ -218,8 +221,8 @@ def _spans(points: Iterable[Manifest], policy: Policy) -> dict[str, _Span]:
 
 
 def _lock(store: BlobStore, wanted: Mapping[str, datetime]) -> Locked:
-    """Lock as many objects as possible, then raise the first error. Manifests are locked last because `lock_earlier`
-    relies on their locks.
+    """Lock as many objects as possible, then raise the first error. Storage that does not support object locks is
+    reported in the result instead. Manifests are locked last because `lock_earlier` relies on their locks.
     """
     count = 0
     refusals = []

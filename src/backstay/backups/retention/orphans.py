@@ -1,8 +1,9 @@
 """Find small repository objects that are no longer needed.
 
-* Key slots: all slots of an old key epoch, if no remaining manifest or data file needs the key.
-* Verification results ("facts"): those older than 30 days, except the newest for each result of an existing backup.
-* Key verification records ("proofs"): those older than 30 days, except the newest complete one for each recipient.
+* Key slots: all slots of an old data key (an epoch), if no remaining manifest or data file needs the key.
+* Verification results ("facts"): those older than 30 days. For an existing backup, the newest record of each distinct
+  result is kept.
+* Key verification records ("proofs"): those older than 30 days. The newest complete record for each recipient is kept.
 * Tags: those older than 30 days whose backups no longer exist.
 
 All slots of an epoch are kept while a manifest references any of them, because the slots change with the recipients. A

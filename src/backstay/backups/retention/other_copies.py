@@ -1,4 +1,5 @@
-"""Find the backups that also exist in another repository, because only those may be deleted from this one.
+"""Find the backups that also exist in another repository. If replication is required, a backup may be deleted from this
+repository only after it has been replicated.
 
 A replica contains the same backups with the same IDs. If a host backs up to several repositories at once, the backups
 have different IDs. They are then considered identical if they have the same cluster and time, because they come from

@@ -37,8 +37,8 @@ HEAD_LEVEL = "coherent"
 """The verification level that the newest backup must reach before older backups can be deleted."""
 
 _FEW = 3
-"""The number of backups that a scheduled plan may always delete, because a daily, a weekly and a monthly backup can
-expire on the same night.
+"""The number of deletions that never counts as too many for a scheduled plan. It is three because a daily, a weekly and
+a monthly backup can expire on the same night.
 """
 
 HISTORY_DELAY = timedelta(days=1)
@@ -227,8 +227,9 @@ def point_of(
 ) -> Point:
     """Convert a manifest to the `Point` type used by retention policies.
 
-    `stored` is the manifest's storage object and `level` is the rank of its best verification. `parents` comes from
-    `Catalogue.parents_among`, because the backup that records a lineage's parent is usually deleted early.
+    `stored` is the manifest's storage object and `level` is the rank of the backup's verification level. `parents` maps
+    each backup chain (lineage) to the chain that it continues. It comes from `Catalogue.parents_among`, because the
+    backup that records this link is usually deleted early.
     """
     original, _ = manifest.original
     return Point(

@@ -118,8 +118,10 @@ def disputed_points(
     cluster: str,
     confirmed: Collection[str] = (),
 ) -> tuple[Manifest, ...]:
-    """Return the backups of `cluster` that are pending deletion even though `policy` retains them or they have not been
-    compared with a later backup.
+    """Return the backups of `cluster` that are pending deletion but should be kept, either because `policy` retains
+    them or because they have not been compared with a later backup.
+
+    Backups that are already lost, or that an operator deleted on this host, are not included.
     """
     marked = [point for point in read_marked_points(repository, catalogue) if point.cluster == cluster]
     if not marked:

@@ -1,7 +1,7 @@
-"""Find the objects in one backup lineage that can be deleted. The `sweep` module performs the deletion.
+"""Find the objects that can be deleted from one lineage (a chain of backups). The `sweep` module performs the deletion.
 
-* Backups: marked backups whose grace period has passed, that have been compared with a later backup, and that are not
-  held, in use or retained by the policy.
+* Backups: marked backups whose grace period has passed, unless they are held or in use. The retention policy must also
+  allow the deletion and a later backup must have been compared with them, unless an operator deleted them on this host.
 * History: the older revisions of retained backups, which can still be restored at their own revision.
 * Data files: those that no retained backup needs, that a verified merged file has replaced, or that no manifest
   references.
@@ -31,7 +31,7 @@ ORPHAN_AGE = timedelta(hours=96)
 """The minimum age of an unreferenced data file before it is deleted. A newer file may belong to an upload in progress."""
 MANIFEST_AGE = timedelta(days=7)
 FOREIGN_AGE = timedelta(days=30)
-"""The minimum age of a data file before it is deleted if its lineage has no manifests."""
+"""The minimum age at which a data file is deleted if its backup chain (lineage) has no manifests."""
 MOST_RUNS = 100_000
 """The maximum number of data files that one prune deletes from a lineage, because they must all be listed in a single
 signed document. Later prunes delete the rest.
@@ -40,8 +40,11 @@ _MANIFESTS_WORTH_A_COMMIT = 100
 
 
 class FloorPlan(NamedTuple):
-    """The manifest floor (the first manifest still needed) for the next commit, and the sequence number of the first
-    manifest to keep. If `is_new` is set, the floor alone justifies a commit.
+    """The plan for deleting old manifests.
+
+    `floor` is the first manifest that is still needed, which the next commit records. `keep_from` is the sequence
+    number of the first manifest to keep. If `is_new` is set, the floor has been raised and needs a commit even if
+    nothing else changes.
     """
 
     floor: Floor | None
@@ -100,15 +103,17 @@ class Inventory:
     batches: Collection[str] = ()
     """The names of all archive batches. Their deletion is decided by `unneeded_batches` instead of this module."""
     continuing: Collection[str] = ()
-    """The lineages whose parent lineage still has backups."""
+    """The backup chains (lineages) that continue an earlier chain that still has backups."""
     uncompared: Collection[str] = ()
     """The IDs of the backups that cannot expire because they have not been compared with a later backup."""
     deleted_by_hand: Collection[str] = ()
-    """The IDs of the backups that an operator deleted on this host. They can be pruned regardless of the retention
-    policy and without a comparison with a later backup.
+    """The IDs of the backups that an operator deleted on this host, provided that a good later backup exists. They can
+    be pruned regardless of the retention policy and without a comparison with a later backup.
     """
     proofs: Collection[str] = ()
-    """The IDs of the backups whose manifests contain the comparison result that allows an existing backup to expire."""
+    """The IDs of the manifests that record a successful comparison with an existing backup. They are kept because that
+    backup cannot expire without the comparison result.
+    """
 
     @cached_property
     def sizes(self) -> Mapping[str, int]:

@@ -190,8 +190,11 @@ def sweep(
     """Delete the backups that were marked at least `grace` ago, and any unreferenced objects.
 
     If `policies` is given, a backup is deleted only if its cluster has a policy and that policy does not retain it.
-    Otherwise, `RetentionRefused` is raised if more than 20% of the backups would be deleted, unless `allow_many` is
-    set. Data files replaced by a merge are deleted only if the merge is in `proven` or this host has a private key and
+    Without `policies`, `RetentionRefused` is raised if more than 20% of the backups would be deleted, unless
+    `allow_many` is set. Manual deletions listed in `confirmed` are exempt from both rules if a good later backup
+    exists.
+
+    Data files replaced by a merge are deleted only if the merge is in `proven`, or if this host has a private key and
     can verify it now.
 
     If `key` is None, as for a replica, nothing is committed and only objects listed by earlier prunes are deleted. May

@@ -18,8 +18,8 @@ lazy from backstay.backups.retention.policy_check import all_marks, marks_of
 
 @dataclass(frozen=True, slots=True)
 class PreviousPolicy:
-    """The retention policy used in this host's last check. `until` is the time backstay.toml was last changed, which is
-    the latest that the policy can have applied.
+    """The retention policy used in this host's last check. `until` is the time when backstay.toml was last changed, so
+    the policy cannot have been in effect any later.
     """
 
     policy: Policy
@@ -64,8 +64,8 @@ def wrong_marks(
 def _inherited(
     catalogue: Catalogue, points: Sequence[Manifest], kept_before: Sequence[Manifest], until: datetime
 ) -> dict[str, Manifest]:
-    """Return the commits, keyed by SHA-256, that marked `points` no later than `until` and did not mark any backup in
-    `kept_before`.
+    """Return the commits that the previous retention policy explains, keyed by SHA-256. Such a commit marked backups in
+    `points` by policy no later than `until`, and did not mark any backup in `kept_before`.
 
     A later commit comes from a host that still uses the shorter policy. That host must be reported because it will
     delete the backups.

@@ -32,8 +32,8 @@ schedule.
 
 File = tuple[datetime, int]
 _LEVELS = 2
-"""How many directory levels the search goes up, and then down from each level, to cover layouts such as
-`nas/cluster/repository`.
+"""The depth of the search for other backups on the same disk. The search goes up this many parent directories and
+descends the same number of levels from each, which covers layouts such as `nas/cluster/repository`.
 """
 _MOST_FOLDERS = 200
 _MOST_NAMES = 500
@@ -87,8 +87,8 @@ def require_spare_room_for_file(
 
 
 def _room_for_others(directory: Path, configured: Iterable[str], kept: int, within: timedelta, own: Path) -> int:
-    """Return the space needed by the other scheduled backups on the same disk as `directory`. `own` is the lineage or
-    plain backup directory to exclude.
+    """Return the space needed by the other scheduled backups on the same disk as `directory`. The backups in the
+    directory `own` are not counted.
     """
     needed = 0
     for folder in backup_folders_near(directory, configured):
@@ -105,8 +105,8 @@ def _is_scheduled(backups: list[File]) -> bool:
 
 
 def _full_backups(lineage: Path) -> list[File]:
-    """Return the time and size of each full backup in a lineage, oldest first. The files are inspected directly because
-    another cluster's repository cannot be opened.
+    """Return the time and size of each full backup in the data directory of a backup chain (`lineage`), oldest first.
+    The files are inspected directly because another cluster's repository cannot be opened.
     """
     paths = (Path(folder, name) for folder, _, names in os.walk(lineage / ObjectClass.BASE.label) for name in names)
     return list(_times_and_sizes(sorted(path for path in paths if not path.name.startswith("."))))
@@ -133,7 +133,8 @@ def _entries(folder: Path) -> list[Path]:
 
 
 def backup_folders_near(directory: Path, configured: Iterable[str]) -> list[Path]:
-    """Return `directory` and any nearby or `configured` repositories and plain backup directories on the same disk.
+    """Return `directory` and the other backup directories on the same disk. These are the repositories and plain backup
+    directories that are either nearby or listed in `configured`.
 
     Nearby directories are searched because other hosts may write to the same network share. Other file systems are not
     accessed because an unreachable share would block.

@@ -111,8 +111,10 @@ class ObjectLocks:
             self._put_retention(path, before.mode, until)
 
     def _change_mode(self, path: str, before: _Retention, until: datetime) -> None:
-        """Change the lock to the configured mode. If the server refuses, extend the lock in its current mode, and raise
-        an error only if the bucket's default retention applies governance mode to new objects.
+        """Change the lock to the configured mode. If the server refuses, extend the lock in its current mode instead.
+
+        The refusal is reported as an error only if the current lock and the bucket's default retention both use
+        governance mode, because new objects would then also get the wrong mode.
         """
         try:
             self._put_retention(path, self._mode, max(until, before.until))

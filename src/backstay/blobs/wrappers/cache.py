@@ -157,7 +157,9 @@ class ListingCacheStore(ForwardingStore):
         yield content
 
     def unread(self, prefix: str, limit_bytes: int) -> int:
-        """Count the objects under `prefix` for which `read_all` with `limit_bytes` would miss the cache."""
+        """Count the objects under `prefix` that are not cached. A cache entry counts only if it was stored by
+        `read_all` with the same `limit_bytes`.
+        """
         return sum(not self._disk.has(self._key(blob, 0, limit_bytes + 1)) for blob in self.list(prefix))
 
     def _key(self, blob: Blob, offset: int, length: int | None) -> str:

@@ -85,8 +85,8 @@ def admit(call: RepositoryCall, *, root_key: tuple[Path, ...], writer: str, main
 
 
 def _label_in_all(call: RepositoryCall, copies: AllCopies, *, is_maintainer: bool) -> str:
-    """Return the label that this host already has in a repository, or otherwise one that is unused in all of them. A
-    shared label could make `revoke NAME` revoke two hosts.
+    """Choose this host's label. Reuse the label that it already has in one of the repositories, or otherwise pick one
+    that is unused in all of them. If two hosts shared a label, `revoke NAME` could revoke both.
     """
     usual = require_label((socket.gethostname() or "this host") + ("-maintainer" if is_maintainer else ""))
     taken: set[str] = set()

@@ -76,7 +76,9 @@ class _NewBackup:
 
     @property
     def warnings(self) -> list[Finding]:
-        """The warnings to report, excluding history breaks that occurred before the previous backup and are already known."""
+        """The warnings to report. History breaks (evidence of data loss) are included only if this backup detected a
+        new one, because earlier breaks have already been reported.
+        """
         return [
             finding
             for stored in self.stored.values()

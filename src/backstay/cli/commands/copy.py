@@ -222,7 +222,7 @@ def _lock(source: Repository, report: CopyReport, entry: Named | None, now: date
 
 
 def _warn_of_locks(call: RepositoryCall, unlocked: Sequence[Finding], entry: Named | None) -> bool:
-    """Warn about object locks that could not be set, and return True if `entry` requires them."""
+    """Warn about object locks that could not be set. Return True if there are any and `entry` requires locks."""
     for finding in unlocked:
         call.reporting.warn(
             f"the copied backups are not locked against deletion: {finding.evidence}", code=finding.code

@@ -180,8 +180,8 @@ def _drill_repository(
     """Verify a backup, run a restore test on it and store the signed result. Return the report, a description of the
     backup and the warnings from its health assessment.
 
-    If verification fails, the restore test is skipped and the report records the failure. If no private key can decrypt
-    the backup, raise `KeyUnavailable` instead of reporting a failure, because the backup may be valid.
+    If verification fails, the restore test is skipped and the report records the failure. If none of the given private
+    keys can decrypt the backup, raise `KeyUnavailable` instead of reporting a failure, because the backup may be valid.
     """
     reports: list[DrillReport] = []
 

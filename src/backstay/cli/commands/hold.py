@@ -283,8 +283,8 @@ def _accept_loss(call: RepositoryCall, cluster: str, at: datetime | None, reason
 
 
 def _read_statuses(call: RepositoryCall, cluster: str) -> tuple[list[ClusterStatus], Access]:
-    """Return the status of each cluster in REPO or backstay.toml across all of its repositories, along with the
-    settings for accessing those repositories.
+    """Return the status of each cluster in REPO or backstay.toml, and the settings for accessing the repositories. For
+    a cluster in backstay.toml, the status covers all of its repositories.
     """
     named = with_entry_of(call.location, call.access).named if call.location else None
     if call.location and named is None:

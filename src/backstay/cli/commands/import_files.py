@@ -165,7 +165,9 @@ def _usual_cluster(call: RepositoryCall, repository: Repository) -> str:
 
 
 def _report_other_files(report: ImportReport, reporting: Reporting) -> None:
-    """Report the files that were skipped because they are not backups, except for files that commonly accompany a backup."""
+    """Report the files that were skipped because they are not backups. Files that commonly accompany a backup are
+    reported only if no backups were found.
+    """
     others = [candidate for candidate in report.beside if candidate.why or not report.files]
     if others:
         named = ", ".join(
@@ -179,8 +181,8 @@ def _report_other_files(report: ImportReport, reporting: Reporting) -> None:
 
 
 def _report_expiring(report: ImportReport, cluster: str, call: RepositoryCall) -> None:
-    """Report how many imported backups the retention policy will delete within a week, because users often delete the
-    original files after an import.
+    """Report approximately how many imported backups the retention policy will delete within a week. This matters
+    because users often delete the original files after an import.
     """
     if (configured := configured_policy(with_entry_of(call.location, call.access), cluster)) is None:
         return

@@ -131,7 +131,9 @@ def keys(
 
 
 def report_no_keys(source: Source, selection: str, at: Revision, reporting: Reporting) -> None:
-    """Report that no keys match `selection`, and list the key prefixes that exist in the source."""
+    """Report that no keys match `selection`, and list the key prefixes that exist in the source. Do nothing if
+    `selection` or the source is empty.
+    """
     if selection and (there := beginnings(source.keys(Selection(), at))):
         reporting.note(printable(f"no keys match `{selection}`; existing keys by prefix: {there}"))
 

@@ -78,8 +78,8 @@ def command(call: RepositoryCall, *, at: str, cluster: str, proven_within: int) 
 
 
 def _promise(access: Access, cluster: str) -> Promise | None:
-    """Return the backup objectives that backstay.toml configures for the cluster, or None if REPO or the cluster is not
-    defined there.
+    """Return the backup objectives that backstay.toml configures for the cluster. Return None if REPO or the cluster is
+    not defined there, or if a repository location is invalid.
     """
     if access.named is None:
         return None

@@ -139,8 +139,8 @@ def _read(call: RepositoryCall, copies: AllCopies, cluster: str, state: State, p
 
 
 def _keeps_changes(copies: AllCopies, name: str, points: Sequence[Manifest]) -> bool:
-    """Check whether the change archive is written by the scheduled timer. Such an archive is listed only with
-    --archive, because every scheduled run adds a file that must be read.
+    """Check whether the change archive is written by a scheduled timer. Such an archive is slow to read because each
+    timer run adds a file, so it is listed only with --archive.
     """
     clusters = [copies.configured_cluster(name, cluster) for cluster in {point.cluster for point in points}]
     return all(cluster is not None and cluster.tier.changes is not None for cluster in clusters)
@@ -186,8 +186,8 @@ def _report_problems(
 
 
 def _as_data(backups: Sequence[Backup], listings: Mapping[str, _Listing], first: str) -> list[Plain]:
-    """Return the backups for JSON and YAML output. Only the `first` destination is included, because scripts assume
-    that every ID belongs to it.
+    """Return the backups for JSON and YAML output. Only backups in the `first` destination are included, because
+    scripts assume that every listed ID exists there.
     """
     return [
         {
@@ -237,8 +237,8 @@ def _row(backup: Backup, *, seconds: bool, with_copies: bool) -> dict[str | Cell
 
 
 def _checked(backup: Backup) -> Cell:
-    """Return the VERIFIED cell for a backup: the highest verification level in any repository, unless verification
-    failed in one of them.
+    """Return the VERIFIED cell for a backup. It shows the highest verification level reached in any repository, unless
+    verification failed in one of them.
     """
     failed = [copy.place for copy in backup.copies if copy.has_failed]
     results = filter(None, (copy.verified for copy in backup.copies))

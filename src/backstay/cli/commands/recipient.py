@@ -43,7 +43,7 @@ _ROOT_KEY_STAYS = (
 
 
 class _Listed(NamedTuple):
-    """The recipients of a repository, and the time at which each key was last tested, keyed by recipient ID."""
+    """The recipients of a repository, and when each one last passed a key test. `proven` is keyed by recipient ID."""
 
     recipients: Sequence[TrustedRecipient]
     proven: Mapping[str, datetime]
@@ -92,7 +92,7 @@ def _recipient_plain(recipient: TrustedRecipient) -> dict[str, Plain]:
 
 
 def _recipients_table(listed: Mapping[str, _Listed]) -> str:
-    """Format the recipients as a table. A key is shown as tested only if it has been tested in every repository that uses it."""
+    """Format the recipients as a table. A key is shown as tested only if it has passed a test in every repository that uses it."""
     recipients = {recipient.id: recipient for one in listed.values() for recipient in one.recipients}
     if not recipients:
         return "No recipients: this repository is not encrypted."
@@ -151,7 +151,9 @@ def add(
 
 
 def _was_removed(repository: Repository, recipient: TrustedRecipient) -> bool:
-    """Check whether the recipient was previously removed, in which case older manifests refer to its deleted key slots."""
+    """Check whether the recipient was removed earlier. If so, older manifests still list its key slots (its encrypted
+    copies of the daily keys), which have been deleted.
+    """
     former = {one.id for trust in repository.trust_history for one in trust.recipients}
     return recipient.id in former - {one.id for one in repository.trust.recipients}
 
@@ -185,8 +187,8 @@ def _add(
     failed = 0
     if not call.dry_run:
         require_answer(recipient, opened.services, os.urandom)
-        # Write the new recipient's key slots before the trust document, so that every recipient listed in the document
-        # can decrypt all backups. If the document cannot be written, the extra slots are harmless.
+        # Write the new recipient's key slots before the trust document, so that the document does not list a recipient
+        # whose slots have yet to be written. If the document cannot be written, the extra slots are harmless.
         with call.progress() as progress:
             done = rewrap(opened, plan, progress)
         count = done.added
@@ -260,7 +262,9 @@ def remove(call: RepositoryCall, *, label: str, root_key: tuple[Path, ...]) -> i
 
 
 def _named(repository: Repository, label: str) -> list[TrustedRecipient]:
-    """Return the recipients with this label or ID. Removed recipients are included because their key slots may still exist."""
+    """Return the recipients with this label or ID. Removed recipients are included because their key slots (encrypted
+    copies of the daily keys) may still exist.
+    """
     present = repository.trust.recipients
     found = [recipient for recipient in present if label in (recipient.label, recipient.id)]
     if len(found) > 1:

@@ -101,8 +101,8 @@ def command(call: RepositoryCall, *, names: tuple[str, ...], root_key: tuple[Pat
 def _report_other_repositories(
     plan: ReplacementPlan, kits: Kits, replaced: Sequence[str], directory: Path, call: RepositoryCall
 ) -> None:
-    """Add the updated repositories to the new recovery kit, and report any repositories that the old kit lists but the
-    new kit does not yet cover.
+    """Add the updated repositories to the new recovery kit. Report any repositories that are listed in the old kit but
+    not yet in the new one.
     """
     file = next((key.file for key in plan.keys if key.kit is not None), None)
     if file is None:
@@ -185,7 +185,7 @@ def _advice(key: NewKey) -> str:
 
 
 def _remains(plan: ReplacementPlan, results: Mapping[str, Replaced], call: RepositoryCall) -> Iterator[str]:
-    """Yield a warning for each case in which the old keys can still decrypt data."""
+    """Yield a warning for each case in which the old keys can still decrypt data or are still needed."""
     for name, result in results.items():
         if result.unopened:
             yield (

@@ -110,7 +110,9 @@ def _test(call: RepositoryCall, opened: Repository, access: Access, root_key: Pa
 
 
 def _remember_piped_copies(proof: KeyProof, opened: Repository, access: Access) -> None:
-    """Record the pasted or piped keys that passed the test, because this shows that a copy of them exists outside this host."""
+    """Record which pasted or piped keys passed the test, because this shows that a copy exists outside this host.
+    Record nothing if standard input is redirected from one of this host's key files.
+    """
     custody = KeyCustody(access.state_directory)
     piped = [
         identities for name, identities in access.identities_by_file().items() if name in (*STANDARD_INPUT, PASTED)
@@ -177,8 +179,11 @@ def _foreign_files(repository: Repository, access: Access) -> list[str]:
 
 
 def _signing_key(repository: Repository, access: Access, root_key: Path | None) -> SigningKey | None:
-    """Return this host's signing key if the repository trusts it, or else the root key if one was given. A signature by
-    the root key therefore indicates that the test ran on another machine.
+    """Return this host's signing key if the repository trusts it. Otherwise, return the root key, or None if it was not
+    given.
+
+    A result signed with the root key therefore indicates that the test ran on a machine that is not a trusted backup
+    host.
     """
     root = None if root_key is None else read_kit_file(root_key).keys.root
     state = state_of(access, repository)

@@ -83,8 +83,8 @@ def command(call: RepositoryCall, *, since: str, until: str, cluster: str, html:
 
 
 def _time_before(text: str, option: str, end: datetime, limit: str = "in the past") -> datetime:
-    """Parse the value of `option` as a date or as a duration before `end`. Raise `Usage` if it is invalid or not
-    earlier than `end`.
+    """Parse the value of `option` as a date or as a duration before `end`. For --until, a date means the end of that
+    day. Raise `Usage` if the value is invalid or is a date that is not before `end`.
     """
     next_step = "specify a duration such as 90d, 6mo or 1y, or a date such as 2026-01-01"
     try:

@@ -195,7 +195,9 @@ def _result(steps: Sequence[KeyStep], written: int) -> str:
 
 
 def _text(steps: Sequence[KeyStep]) -> str:
-    """Format the plan as a summary line per action, followed by the first few affected keys."""
+    """Format the plan with one summary line per action. Each line is followed by the first few affected keys, unless
+    these keys are identical to the backup.
+    """
     lines = []
     for action in KeyAction:
         found = [step for step in steps if step.action is action]

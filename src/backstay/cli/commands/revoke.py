@@ -1,4 +1,6 @@
-"""The `backstay revoke` command, which revokes a host's signing key and can invalidate its backups from a given backup onwards."""
+"""The `backstay revoke` command, which revokes a host's signing key. It can also invalidate that host's backups,
+starting from a given backup.
+"""
 
 import os
 import re
@@ -107,8 +109,8 @@ def _find(copies: AllCopies, ids: Sequence[str]) -> list[Manifest]:
 
 
 def _id_in(place: RepositoryPlace, backup: Manifest, writer: str) -> str:
-    """Return the ID that `backup` has in the repository `place`. Raise `PointNotFound` if it is not there, because the
-    suspect backups in that repository then cannot be identified.
+    """Return the ID that `backup` has in the repository `place`. Raise `PointNotFound` if that repository does not
+    contain it, because there is then no way to determine which of its backups are suspect.
     """
     for own in _signed_backups(place):
         if (own.cluster, own.time) == (backup.cluster, backup.time):

@@ -55,7 +55,11 @@ def read_status(session: Session, name: str, cluster: str, verbose: bool) -> Hos
 
 
 def show_hosts(call: Call, host_names: str, cluster: str) -> int:
-    """Print a row for each host, followed by the full status of the first host that has a problem. Return the exit status."""
+    """Print the status of the hosts and return the exit status.
+
+    If any host has a problem, print a row for each host and the full status of the first affected host. Otherwise,
+    print the full status of one host. With -v, print the full status of every host.
+    """
     refuse_other_options(("--cluster",))
     verbose = call.reporting.verbose
     with call.progress() as progress, connected_hosts(call, host_names, progress) as hosts:

@@ -205,7 +205,7 @@ def verify_backups(
 
 def _show(call: RepositoryCall, verified: RepositoryVerification, level: str) -> None:
     """Print the verification result. If the user did not specify a repository, also list the repositories that were not
-    checked, so that the result is not assumed to cover them.
+    checked. Otherwise, the user might assume that the result covers all of them.
     """
     named = call.access.named
     unread = _other_copies(named, verified) if named is not None and implied_repository() else []
@@ -254,8 +254,8 @@ def _verify_files(call: RepositoryCall, level: str, at: str, cluster: str, subse
 
 
 def due_first(points: Sequence[Manifest], facts: Sequence[Fact], level: str) -> list[Manifest]:
-    """Sort backups by verification priority: first those that have never been verified at `level`, then the least
-    recently verified.
+    """Sort backups by verification priority. Backups that have never been verified at `level` or higher come first,
+    followed by the least recently verified.
     """
     last: dict[str, datetime] = {}
     for fact in facts:

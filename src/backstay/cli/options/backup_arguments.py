@@ -46,10 +46,10 @@ lazy from backstay.resolve.sources import Sources
 IMPLIED_SOURCE = "backstay.implied_source"
 """The `click.Context.meta` key for the name of the repository that was inferred for an omitted SOURCE or REPO."""
 ASKED_STATE = "backstay.asked_state"
-"""The `click.Context.meta` key for the `AskedState` of a command that selects the best of the configured repositories."""
+"""The `click.Context.meta` key for an `AskedState`. Commands use it to choose which of the configured repositories to read."""
 GUESSED_TYPE = "backstay.guessed_type"
-"""The `click.Context.meta` key for a first argument that was interpreted as a custom resource type but may be a
-misspelled SOURCE.
+"""The `click.Context.meta` key for the first argument, if it was interpreted as a custom resource type. It may actually
+be a misspelled SOURCE.
 """
 _TYPE = r"[A-Za-z][A-Za-z0-9]*(?:\.[a-z0-9][a-z0-9-]*)*"
 _CUSTOM_TYPE = re.compile(rf"(?P<types>{_TYPE}(?:,{_TYPE})*)(?P<name>/[^/@]+)?")
@@ -91,8 +91,8 @@ class RepositoryArgument(CompletedArgument):
 
 
 class CopiesArgument(CompletedArgument):
-    """The optional REPO argument of a command that operates on all repositories by default. It is empty if omitted, and
-    may also specify a destination that stores plain files.
+    """The optional REPO argument of a command that operates on all repositories by default. Its value is empty if it is
+    omitted. It can also specify a destination that stores plain files.
 
     `most_following` is the maximum number of arguments that can follow it, or None for no limit.
     """
@@ -103,7 +103,8 @@ class CopiesArgument(CompletedArgument):
 
     def complete(self, ctx: click.Context, words: list[Word]) -> list[Word]:
         arguments = arguments_of(words)
-        # Otherwise, an unset variable in a script would make the command modify all repositories.
+        # Reject an empty argument, because an unset variable in a script would otherwise make the command modify all
+        # repositories.
         if arguments[:1] == [""]:
             raise click.UsageError("The first argument is empty. Is a shell variable unset?", ctx)
         if self._most_following is not None and len(arguments) > self._most_following:
@@ -157,8 +158,8 @@ class SourceArgument(CompletedArgument):
             ctx.meta[ASKED_STATE] = AskedState(arguments[0], accepts_older=False)
             if not cluster:
                 return words
-            # Resolve the repository here, because --cluster determines which one contains `latest` but is ignored when
-            # the source is opened.
+            # Resolve the repository here. --cluster determines which repository contains `latest`, but the option is
+            # ignored later when the source is opened.
             named = repository_of(arguments[0], _repositories(ctx, words), _access(ctx, words), cluster)
             place = words.index(arguments[0])
             return [*words[:place], f"{name_as_source(named)}@{arguments[0]}", *words[place + 1 :]]
@@ -235,10 +236,10 @@ def is_type(word: str) -> bool:
 def begins_with_custom_type(
     ctx: click.Context, arguments: Sequence[str], places: Callable[[], Collection[str]]
 ) -> bool:
-    """Check whether the first argument must be a custom resource type or TYPE/NAME. `places` returns the repository
+    """Check whether the first argument can only be a custom resource type or TYPE/NAME. `places` returns the repository
     names in backstay.toml.
 
-    A source's resource types are unknown until it is opened, so this works by ruling out anything that looks like a
+    A source's resource types are unknown until it is opened, so the check instead rules out anything that looks like a
     source.
     """
     word = arguments[0]

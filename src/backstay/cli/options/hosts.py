@@ -56,9 +56,7 @@ def connected_hosts(call: Call, host_names: str, progress: Progress) -> Iterator
 
 
 def administrator_of(call: Call) -> str:
-    """Return a description of who started this command and when, which is shown to other administrators while the hosts
-    are locked.
-    """
+    """Return a description of who started this command and when. Other administrators see it while the hosts are locked."""
     return f"{getpass.getuser()}@{socket.gethostname()} started it at {call.now():%H:%M:%S} UTC"
 
 

@@ -139,8 +139,8 @@ class RepositoryCall(Call):
         return copies.run_in_repositories(with_kit)
 
     def note_other_copies(self) -> None:
-        """List the other repositories in backstay.toml that were not changed. This is used by commands that revoke
-        access to a single repository.
+        """List the other repositories in backstay.toml, which were not changed. Commands that revoke access call this
+        if the user specified a single repository.
         """
         if (named := self.access.named) is None:
             return
@@ -228,7 +228,9 @@ def limit_parameters() -> list[click.Parameter]:
 
 
 def repository_options(function: CommandBody) -> CommandBody:
-    """Add the options for opening a repository. The command receives `access`, and `repository` resolved to a location."""
+    """Add the options for opening a repository. The command receives an `access` argument, and its `repository`
+    argument is resolved to a location.
+    """
 
     parameters = [
         Option(["--identity", "-i"], multiple=True, metavar="FILE", section=KEYS,

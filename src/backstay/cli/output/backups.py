@@ -95,8 +95,8 @@ def level_text(level: str) -> str:
 
 
 def verified_cell(verified: Verified, *, has_failed: bool, with_day: bool = False) -> Cell:
-    """Return a table cell showing a backup's highest verification level. On a terminal, a later failure is shown
-    instead so that an earlier success does not hide it.
+    """Return a table cell showing a backup's highest verification level. If a later verification failed, a terminal
+    shows the failure instead so that the earlier success does not hide it.
     """
     if verified is None:
         return Cell("never", "FAILED" if has_failed else "not yet")
@@ -181,7 +181,7 @@ def state_rows(state: State, facts: PointFacts, keys: int | None = None) -> list
 
 
 def state_summary(state: State, facts: PointFacts, keys: int | None = None) -> list[tuple[str, object]]:
-    """Return the same rows as `state_rows`, but without the backup's hashes and sizes."""
+    """Return a shorter version of `state_rows` that omits the backup's sizes and hashes."""
     if state.revision is None and (state_time(state) or state.point.time) <= state.point.time:
         rows = summary_rows(state.point, facts)
     else:

@@ -57,8 +57,11 @@ class KeyCommandResult(NamedTuple):
 
 
 def show_outcomes(call: RepositoryCall, copies: AllCopies, outcomes: Mapping[str, KeyCommandResult]) -> ExitStatus:
-    """Print the result for the specified repository, or for each repository if none was specified. In the latter case,
-    the JSON output has the first repository's fields at the top level and all results under `repositories`.
+    """Print the result for the specified repository, or for each repository if none was specified. Return the exit
+    status.
+
+    If no repository was specified, the JSON output has the first repository's fields at the top level and all results
+    under `repositories`.
     """
     first = next(iter(outcomes.values()))
     if call.location:
@@ -78,8 +81,9 @@ def _under_name(name: str, text: str) -> str:
 
 
 def show_of_first(call: Call, copies: AllCopies, data: object, table: Callable[[], str]) -> None:
-    """Print a listing of several destinations. Because scripts depend on the first destination, `data` covers only that
-    one, and failures in the others are reported as warnings.
+    """Print a listing of several destinations. `data` covers only the first destination because scripts depend on that.
+
+    If the first destination could not be read, raise its error. Failures in the others are reported as warnings.
     """
     failure = copies.failures.get(copies.names[0])
     if failure is None or call.output is Format.TABLE:

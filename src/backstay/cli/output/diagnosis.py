@@ -49,7 +49,9 @@ _LINK_NAMES = {
 def as_text(
     facts: Facts, diagnosis: Diagnosis, outcome: RepairReport | None, *, verbose: bool, prevention: str = ""
 ) -> str:
-    """Format the diagnosis to fit on one screen. The last line is the suggested command, which is not wrapped."""
+    """Format the diagnosis to fit on one screen, unless `verbose` is set. If a command is suggested, it is printed
+    unwrapped on the last line.
+    """
     sheet = diagnosis.sheet
     has_sheet = verbose or is_needed(
         sheet, diagnosis.fault, cause=diagnosis.cause, decision=diagnosis.decision, next_command=diagnosis.next_command
@@ -133,15 +135,15 @@ def with_sheet(above: Sequence[str], sheet: FactSheet, below: Sequence[str], *, 
 
 
 def findings_text(findings: Sequence[Finding], explained: Collection[str]) -> str:
-    """Format all findings for --verbose. Findings explained by the root cause omit their remedy, because the diagnosis
-    already shows it.
+    """Format all findings for --verbose. The remedy is omitted for findings that the root cause explains, because the
+    diagnosis already shows it.
     """
     return findings_table([replace(one, remedy="") if one.code in explained else one for one in findings])
 
 
 def link_lines(links: Sequence[LinkState], text: str) -> Iterator[str]:
     """Yield a line for each failing layer between kubectl and the host. Yield nothing if only one layer is failing and
-    `said` already describes it.
+    `text` already describes it.
     """
     broken = [one for one in links if one.state is State.BROKEN][-_MOST_LINKS:]
     if len(broken) == 1 and text and (broken[0].fact in text or broken[0].fact.endswith(text)):
@@ -168,7 +170,9 @@ def links_data(links: Sequence[LinkState]) -> list[Plain]:
 
 
 def accepted_text(codes: Collection[str], accepted: Sequence[Finding], shown: Sequence[Finding]) -> str:
-    """Format a line for each suppressed warning, and for each suppressed code in `codes` that was not detected."""
+    """Format a line for each suppressed warning in `accepted`. Also add a line for each code in `codes` that is
+    suppressed but was not detected.
+    """
     absent = acceptable(codes) - {finding.code for finding in (*accepted, *shown)}
     lines = [f"{finding.sentence} [{finding.code}]" for finding in accepted]
     lines += [f"not currently detected [{code}]" for code in sorted(absent)]
@@ -240,7 +244,7 @@ def report_no_repair(call: Call, wanted: str, found: str, *, has_repair: bool) -
     """Explain why --fix did not change anything. `wanted` is the value of --cause, and `found` is the diagnosed root cause."""
     if wanted and wanted != found:
         call.reporting.warn(f"nothing was changed because doctor diagnosed `{found}`, but --cause specifies `{wanted}`")
-    elif has_repair and (wanted or not call.yes):  # with --hosts, the hosts are examined again for the report
+    elif has_repair and (wanted or not call.yes):  # With --hosts, the hosts are examined again for the report.
         call.reporting.warn(
             "nothing was changed because doctor found that this repair was needed only when it rechecked the hosts "
             "at the end; run the command again to apply the repair"
@@ -287,7 +291,9 @@ def _steps(repair: Repair) -> list[Plain]:
 
 
 def labelled(label: str, text: str, most_lines: int) -> Iterator[str]:
-    """Yield `text` as wrapped lines with a label prefix, or nothing if `text` is empty."""
+    """Yield `text` as wrapped lines with a label prefix, or nothing if `text` is empty. The text is truncated after
+    `most_lines`, except on a narrow terminal.
+    """
     room = _columns() - len(_INDENT)
     lines = wrapped(printable(from_here(text)), room) if text else []
     if len(lines) > most_lines and room + len(_INDENT) == COLUMNS:
@@ -297,8 +303,8 @@ def labelled(label: str, text: str, most_lines: int) -> Iterator[str]:
 
 
 def _other_findings(diagnosis: Diagnosis, shown: Finding | None) -> str:
-    """List the codes of the errors and warnings that are unrelated to the root cause, followed by counts of the
-    remaining findings.
+    """Summarise the findings that the diagnosis does not show. List the codes of up to three errors or warnings that
+    are unrelated to the root cause, and count the rest.
     """
     others = [
         finding

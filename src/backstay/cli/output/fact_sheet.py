@@ -19,8 +19,8 @@ _CUT = " ..."
 
 
 class _Detail(NamedTuple):
-    """The maximum number of lines for each kind of fact sheet cell. If `has_usual` is False, long rows omit some
-    unremarkable cells.
+    """The maximum number of lines for each kind of fact sheet cell. If `has_usual` is False, rows that are too long for
+    the table omit their unremarkable cells, but keep at least one cell.
     """
 
     message: int
@@ -103,8 +103,8 @@ def _line(label: str, text: str) -> str:
 
 
 def _side_by_side(cells: Sequence[Cell], members: Sequence[str], column: int, detail: _Detail) -> list[str]:
-    """Render a row with one column per member. Return an empty list if all members share the same long text or if a
-    cell would be truncated unnecessarily.
+    """Render a row with one column per member. Return an empty list if the row should be stacked instead. This is the
+    case if all members share the same long text, or if a cell would be truncated unnecessarily.
     """
     if len({(one.text, one.is_marked) for one in cells}) == 1 and len(cells[0].text) > column - 3:
         return []

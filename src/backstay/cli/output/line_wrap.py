@@ -58,7 +58,9 @@ def width() -> int | None:
 
 
 def is_screen() -> bool:
-    """Check whether output is going to a terminal of known width rather than a file or pipe."""
+    """Check whether output is being fitted to a terminal. This is false for files, pipes and terminals that are too
+    narrow or of unknown width.
+    """
     return _width.get() is not None
 
 

@@ -14,8 +14,8 @@ from backstay.runtime import machine
 def next_commands(
     file: Path, cluster: str, variables: Sequence[str], *, needs_no_root: bool = False
 ) -> tuple[Command, ...]:
-    """Return the command that starts scheduled backups, using systemd if it is available and root is required, or
-    `backstay run` otherwise.
+    """Return the command that starts scheduled backups. This is `backstay deploy systemd`, or `backstay run` if systemd
+    is not running or `needs_no_root` is set.
 
     `variables` are the environment variables that the command needs from the current shell.
     """

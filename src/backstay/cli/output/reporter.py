@@ -68,8 +68,10 @@ class Reporting:
         self._print_message("warning", message, fields)
 
     def watch(self) -> Progress:
-        """Return a progress reporter for a long operation. It draws a bar on a terminal, prints a JSON line per phase
-        with `-o json`, and is silent otherwise.
+        """Return a progress reporter for a long operation.
+
+        It prints a JSON line per phase if the output or log format is JSON, and otherwise draws a bar if stderr is a
+        terminal. --quiet and --progress override this.
         """
         display = self._display()
         return LoggedProgress(display) if printed_log.isEnabledFor(logging.INFO) else display

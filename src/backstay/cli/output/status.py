@@ -130,8 +130,8 @@ def _cluster_text(cluster: ClusterStatus, *, verbose: bool) -> str:
 
 
 def _spelled_out(finding: Finding, cluster: ClusterStatus) -> Finding:
-    """On a terminal, expand the note about locally stored keys, which consists of only a location and file names, into
-    a full sentence.
+    """Rewrite the note about private keys stored on the host as a full sentence for display on a terminal. The original
+    note contains only a location and file names.
     """
     if finding.code != KEYS_ON_HOST.code or finding.severity is not Severity.NOTE or not is_screen():
         return finding
@@ -140,8 +140,8 @@ def _spelled_out(finding: Finding, cluster: ClusterStatus) -> Finding:
 
 
 def _verdicts(cluster: ClusterStatus, problems: Sequence[Finding | Event]) -> Sequence[str]:
-    """Return the status paragraphs for the backups, etcd and alerting, most severe first. An etcd outage comes first
-    because it also explains failed backups.
+    """Return the status paragraphs for the backups, etcd and alerting. Backup problems come first, unless etcd has an
+    outage, which would also explain failed backups.
     """
     etcd = _paragraphs(_etcd_lines(cluster))
     alerts = _paragraphs(_undelivered_lines(cluster))
@@ -266,8 +266,8 @@ def _kept_changes(cluster: ClusterStatus, kept: timedelta) -> Iterator[tuple[str
 
 
 def _loss(cluster: ClusterStatus) -> Event | None:
-    """Return the most recent data loss that replaced etcd's data, if any. Backups and changes after that loss do not
-    contain the data that the user wants to protect.
+    """Return the most recent data loss in which etcd's data was replaced, or None. Later backups and changes contain
+    the replacement data rather than the data that the user wants to protect.
     """
     losses = [event for event in cluster.events if event.backup.kind is not None and not event.backup.is_deletion]
     return losses[-1] if losses else None
@@ -304,8 +304,8 @@ def _last_drill(cluster: ClusterStatus) -> str:
 
 
 def _key_use(copies: Sequence[CopyStatus]) -> str:
-    """Describe when a private key was last tested. Restore tests use the host's own key, so they do not show that the
-    private key is still available.
+    """Describe when a private key was last used or tested successfully. Scheduled restore tests are not counted,
+    because they use the host's own key and so do not show that anyone still has the private key.
     """
     used = {copy.name: copy.state.key_used for copy in copies if copy.state and copy.state.key_used}
     if not used:

@@ -13,8 +13,8 @@ from backstay.runtime.sudo_path import SUDO_PATH
 def as_typed(
     command: Command, environment: Mapping[str, str], *, started_as: str = "", is_root: bool | None = None
 ) -> Command:
-    """Return `command` with backstay's full path if it is not on the PATH, and without `sudo` if the user is root and
-    sudo is not installed.
+    """Adapt `command` so that it runs on this host. Use backstay's full path if it is not on the PATH, and omit `sudo`
+    if the user is root and sudo is not installed.
 
     `started_as` and `is_root` default to the values for this process.
     """

@@ -92,10 +92,10 @@ def _lines(table: Sequence[_Column], limit: int | None = None) -> Iterator[str]:
 
 
 def _lines_within(table: Sequence[_Column], limit: int, optional: Sequence[str]) -> list[str]:
-    """Drop columns until the table fits: first empty columns, then columns with the same value in every row, then
-    optional columns.
+    """Drop columns until the table fits. Empty columns are dropped first, then columns with the same value in every
+    row, and then optional columns.
 
-    If a dropped column is not optional, its common value is printed below the table.
+    If a column with a common value is dropped and is not optional, that value is printed below the table.
     """
     kept, common = list(table), []
 

@@ -31,7 +31,9 @@ def escape(text: str) -> str:
 
 
 def escape_message(text: str) -> str:
-    """Escape control characters, as well as any newline that would let quoted text pose as a separate error or warning line."""
+    """Escape control characters. Also escape any newline that would make quoted text look like a separate error or
+    warning line.
+    """
     return _BEFORE_LABEL.sub(r"\\n", escape(text))
 
 

@@ -151,7 +151,8 @@ def _authority_in_use(bundle: Sequence[x509.Certificate], signed: Sequence[Path]
     file.
 
     Every CA that verifies one of the `signed` certificates is needed, so the one that expires first is returned. A
-    renewed CA supersedes an older one with the same key.
+    renewed CA supersedes an older one with the same key. If no CA verifies any of the certificates, the CA that expires
+    last is returned.
     """
 
     def end(certificate: x509.Certificate) -> datetime:

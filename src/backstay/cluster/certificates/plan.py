@@ -1,8 +1,9 @@
 """Plans which certificates in a directory to create, keep or renew.
 
 An existing certificate and key are kept unless the certificate needs to be renewed. A key without a certificate is
-assumed to be left over from an interrupted command, and a certificate is issued for it. A certificate without its key,
-a CA that cannot sign, and mismatched files are rejected before anything is written.
+assumed to be left over from an interrupted command, and a certificate is issued for it. Planning fails before anything
+is written if a certificate's key is missing, if the CA cannot sign, or if the files do not match. The CA's key may be
+missing if there is nothing to sign.
 """
 
 import ipaddress
@@ -49,7 +50,9 @@ class PkiOptions:
     authority_days: int = 3650
     algorithm: Algorithm = Algorithm.ECDSA_P256
     renews: bool = False
-    """Whether to reissue certificates that have expired or will expire within `RENEWED_BEFORE`, reusing their keys."""
+    """Whether to reissue certificates that have expired or will expire within `RENEWED_BEFORE`, reusing their keys. The
+    CA is never reissued.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -241,7 +244,9 @@ def _notices(
     directory: Path,
     now: datetime,
 ) -> list[str]:
-    """Return warnings about an existing certificate that is being kept. Raise `PkiUnfit` if it was issued by a different CA."""
+    """Return warnings about an existing certificate that is being kept. Raise `PkiUnfit` if it is a leaf certificate
+    that was not issued by the CA in `directory`.
+    """
     if kind.is_authority:
         return []
     path = kind.certificate_in(directory)

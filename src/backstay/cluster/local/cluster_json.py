@@ -5,8 +5,8 @@
      "members": [{"name": "default", "client_url": "https://127.0.0.1:21000", "peer_url": "https://127.0.0.1:21001"}, ...]}
 
 The file is written before any member starts and is never modified; each member's process is recorded in a separate
-file. All of the cluster's files are in the same directory as `cluster.json`, except that an existing data directory
-from which the cluster was created stays in place and belongs to the first member.
+file. The cluster's files are all in the same directory as `cluster.json`, with one exception: if the cluster was
+created from an existing data directory, that directory stays in place and is used by the first member.
 """
 
 import json
@@ -31,7 +31,7 @@ SAFE_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}", re.ASCII)
 
 
 class Origin(Enum):
-    """The source of a cluster's initial data: none, a snapshot file, or an existing data directory that becomes the
+    """The source of a cluster's initial data: none, a snapshot file, or an existing data directory that is used for the
     first member.
     """
 
@@ -93,8 +93,8 @@ class LocalCluster:
         return self.directory / f"{member.number}.process.json"
 
     def emptied_file(self, member: LocalMember) -> Path:
-        """Return the path of the marker file that exists from when `fault_injection` removes a member's data until the
-        member has rejoined.
+        """Return the path of a member's marker file. `fault_injection` creates this file when it removes the member's
+        data, and the file is deleted once the member has rejoined.
         """
         return self.directory / f"{member.number}.emptied"
 

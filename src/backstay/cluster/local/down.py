@@ -84,8 +84,8 @@ def take_down(plan: DownPlan, clock: Clock, progress: Progress) -> DownReport:
     """
     cluster = plan.cluster
     with exclusive(cluster):
-        # Stop the members one at a time so that the leader can transfer leadership to a running member. Otherwise, the
-        # leader would wait for several seconds.
+        # Stop the members one at a time so that the leader can transfer leadership to a running member. If they all
+        # stopped at once, the leader would wait for several seconds before exiting.
         stopped = [_stop(name, identity, clock, progress) for name, identity in plan.processes]
         for path in plan.removes:
             with translated(path):

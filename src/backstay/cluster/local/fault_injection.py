@@ -68,8 +68,10 @@ def plan_kill(cluster: LocalCluster, name: str) -> BreakPlan:
 
 
 def plan_empty(cluster: LocalCluster, name: str) -> BreakPlan:
-    """Plan to kill the member `name` and move its data aside. Raise `Usage` if the member does not exist, has no data
-    or uses a data directory that predates the cluster.
+    """Plan to kill the member `name` and move its data aside.
+
+    Raise `Usage` if the member does not exist, if it has no data, or if its data directory existed before the cluster
+    was created.
     """
     member = _member(cluster, name)
     if cluster.origin is Origin.DIRECTORY and member.number == 1:

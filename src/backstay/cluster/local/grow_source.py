@@ -1,5 +1,5 @@
-"""Inspects a single member's data directory before other members join it, to get its name and the HashKV that all
-members must report.
+"""Inspects a single member's data directory before other members join it. The result includes the member's name and the
+HashKV that all members must report.
 
 A directory from a multi-member cluster is rejected, because one member may not have all of the data. A directory that
 is in use, is corrupt or requires a newer etcd release is also rejected. Only `close_gaps` modifies the directory.
@@ -91,8 +91,10 @@ def promise_of(directory: Path, program: EtcdProgram) -> HashPromise:
 
 
 def close_gaps(directory: Path) -> None:
-    """Repair any gaps in the key version numbers in `directory`. Errors from `read_directory` and `repair_directory`
-    are propagated.
+    """Repair any gaps in the key version numbers in `directory`.
+
+    Raise `SnapshotInvalid` if the repair would delete readable history. Errors from `open_directory` and
+    `repair_directory` are propagated.
     """
     with open_directory(directory) as store:
         has_gaps = _has_version_gaps(directory, store.database)

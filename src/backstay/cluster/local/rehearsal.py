@@ -2,7 +2,7 @@
 
 As in a real recovery, one member has the data, and the others join as learners, replicate it and are promoted. Peers
 and clients need certificates that exist only in the scratch directory, so other local users cannot read the data
-through the loopback ports. The members exit when the `with` block ends, even if this process is killed.
+through the loopback ports. The members exit when the `with` block ends or when this process is killed.
 """
 
 import os

@@ -53,7 +53,7 @@ class ClusterStatus:
     alarms: tuple[str, ...]
     environment: dict[str, str]
     next_step: str = ""
-    """The suggested next command, or an empty string if the cluster is healthy."""
+    """The suggested next command, or an empty string if all members are running and none has lost its data."""
 
     @property
     def is_whole(self) -> bool:

@@ -1,4 +1,4 @@
-"""Route URLs such as `/CLUSTER` and `/CLUSTER/objects` to their pages."""
+"""Routes URLs such as `/CLUSTER` and `/CLUSTER/objects` to their pages."""
 
 from collections.abc import Callable, Mapping, Sequence
 from http import HTTPStatus

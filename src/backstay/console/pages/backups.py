@@ -52,7 +52,7 @@ class Attempt(NamedTuple):
 
 
 class Kept(NamedTuple):
-    """A backup objective such as the RPO or RTO, with its current value and the fraction of the limit that this value uses."""
+    """A backup objective such as the RPO or RTO, with its current value and how close that value is to the limit."""
 
     label: str
     value: str
@@ -81,7 +81,7 @@ class Picture(NamedTuple):
     deleted: str
     """The SVG path that marks backups which have been deleted but still appear in the operations record."""
     drop: str
-    """The x position of the largest drop in key count; empty if there was no drop."""
+    """The x position of the largest drop in key count; empty if no drop is marked."""
     labels: tuple[Label, ...]
     has_only_users_keys: bool
 

@@ -1,4 +1,4 @@
-"""The list behind each count on the Changes page: all objects or keys with one type of change, 100 per page."""
+"""The list that opens from each count on the Changes page. It shows all objects or keys with one type of change, 100 per page."""
 
 from bisect import bisect_right
 from collections.abc import Sequence
@@ -40,8 +40,8 @@ def wanted_change(visit: Visit) -> Change | None:
 
 
 def target_of(visit: Visit, entry: Entry, first: Moment, last: Moment) -> str:
-    """Return the URL of an object or key at a point in time at which it exists, or an empty string if it exists only in
-    the running etcd.
+    """Return the URL of the page that shows an object or key in one of the two compared states. Return an empty string
+    if it exists only in the running etcd.
     """
     moment = first if entry.change is Change.DELETED or last.is_running else last
     if entry.change is Change.CREATED and last.is_running:

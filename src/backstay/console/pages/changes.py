@@ -220,7 +220,9 @@ def _heading_of_week(listed: Sequence[ListedDeletion]) -> str:
 
 
 def _without_key(visit: Visit) -> Answer | None:
-    """Return a page that lists the known deletions if this host cannot decrypt any backup. Otherwise return None."""
+    """Return a page that lists the known deletions, for a host that cannot decrypt any backup. Return None if a backup
+    can be decrypted or no deletions are known.
+    """
     if any(backup.keys is not None for backup in visit.site.backups(visit.dataset)):
         return None
     if not (listed := _listed_deletions(visit)):

@@ -1,4 +1,4 @@
-"""Select the two states that the Changes page compares. The first state is always older than the second."""
+"""Selects the two states that the Changes page compares. The first state is always older than the second."""
 
 from typing import NoReturn
 
@@ -13,7 +13,7 @@ from backstay.kube.history.losses import Losses, Scope
 from backstay.text.values import Revision
 
 _MOST_COMPARED = 1500
-"""How many writes back the default comparison starts for a file whose history contains no deletions."""
+"""The number of recent writes that the default comparison of a file covers if the file's history contains no deletions."""
 
 
 def compared_states(visit: Visit) -> tuple[Moment, Moment] | None:

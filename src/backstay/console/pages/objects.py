@@ -145,8 +145,8 @@ def _time(visit: Visit, state: State) -> datetime | None:
 
 
 def _drop_after(visit: Visit) -> Drop | None:
-    """Return the largest recent drop in key count if it occurred before the displayed point in time, because it may
-    explain a missing object.
+    """Return the largest recent drop in key count if it occurred before the displayed point in time, or else None. Such
+    a drop may explain why an object is missing.
     """
     drop, moment = largest_drop(visit.site.backups(visit.dataset), visit.site.clock.now()), visit.moment.backup
     return drop if drop is not None and moment is not None and moment.time >= drop.after.time else None
@@ -161,8 +161,8 @@ def _since(visit: Visit, namespace: str) -> str:
 
 
 def _listing_words(visit: Visit, kind: str) -> Words:
-    """Return the CLI command that prints the same list. The result is empty for counts of cluster-scoped objects, which
-    have no equivalent command.
+    """Return the CLI command that prints the same list. The result is empty if the page lists cluster-scoped objects of
+    all kinds, because there is no equivalent command.
     """
     if not kind and visit.given("ns") == WITHOUT_NAMESPACE:
         return ()

@@ -20,7 +20,7 @@ lazy from backstay.crypto.key_services.aws_kms import AwsKms
 lazy from backstay.crypto.key_services.vault import VaultTransit
 
 IDENTITY_WORD = "kms"
-"""The `--identity` value that selects decryption through the key management services that are recipients."""
+"""The `--identity` value that makes backstay decrypt with the repository's key management services instead of a key file."""
 
 
 class KeyService(Protocol):
@@ -41,14 +41,15 @@ class KeyService(Protocol):
         ...
 
     def unwrap(self, slot: bytes, context: SlotContext) -> bytes | None:
-        """Decrypt a key slot. Return None if the service reports that the slot belongs to a different key or context."""
+        """Decrypt a key slot. Return None if the slot is corrupt or belongs to a different key or context."""
         ...
 
 
 class KeyServices:
     """Clients for key management services, authenticated with the credentials in `environment`.
 
-    A service that has failed once is not called again, because otherwise every key epoch would incur the timeout.
+    Once a service has been unreachable or has denied access, it is not called again. Otherwise, backstay could wait for
+    the same timeout once for every key epoch.
     """
 
     def __init__(self, environment: Mapping[str, str], clock: Clock | None = None) -> None:

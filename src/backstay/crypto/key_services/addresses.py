@@ -1,4 +1,4 @@
-"""Parse recipient strings that refer to a key in a key management service."""
+"""Parses recipient strings that refer to a key in a key management service."""
 
 from backstay.crypto.key_slots import AGE
 

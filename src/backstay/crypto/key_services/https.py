@@ -1,4 +1,4 @@
-"""Send POST requests to a key management service. Plain HTTP is allowed only for loopback addresses."""
+"""Sends POST requests to a key management service. Plain HTTP is allowed only for loopback addresses."""
 
 import json
 import random

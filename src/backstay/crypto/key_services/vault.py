@@ -68,8 +68,10 @@ class VaultTransit:
             raise self._failed("the Vault response is not valid Base64") from None
 
     def _call(self, operation: str, content: Mapping[str, str]) -> tuple[int, dict[str, Any]]:
-        """Call a Transit operation and return the HTTP status and response data. The status is 200, or 400 if the
-        ciphertext belongs to a different key.
+        """Call a Transit operation and return the HTTP status and response data.
+
+        The status is 200, or 400 if the ciphertext is invalid or belongs to a different key or context. Any other
+        failure raises an error.
         """
         if self._failure is not None:
             raise self._failure

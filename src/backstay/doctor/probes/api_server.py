@@ -35,8 +35,8 @@ def ask(facts: Facts, clock: Clock, seconds: float) -> int | None:
 def with_answers(
     facts: Facts, ready: Probe[int | None], probes: Probes, host: Host, clock: Clock
 ) -> ApiServerFacts | None:
-    """Return the API server facts with the result of the `ready` probe, the result of a kubectl request and, if it is
-    not ready, the reasons.
+    """Return the API server facts, extended with the results of the `ready` probe and of a kubectl request. If the API
+    server is not ready, the reasons are added too.
     """
     if (server := facts.api_server) is None:
         return None

@@ -53,8 +53,10 @@ def verify_named(facts: Facts, unpacking: Unpacking | None) -> tuple[tuple[Path,
 
 
 def large_keys(stored: StoredFacts | None, backups: Iterable[BackupFacts]) -> tuple[LargeKey, ...]:
-    """Return the largest values in the member's database if it was read, or otherwise in the latest plain snapshot
-    file. A running member is not queried because that would slow it down.
+    """Return the keys with the largest values, ignoring values smaller than `LARGE_BYTES`.
+
+    The keys come from the member's database if it was examined, or otherwise from the latest plain snapshot file. A
+    running member is not queried because that would slow it down.
     """
     plain = [file for found in backups for file in found.files if not file.problem and file.path.suffix == ".db"]
     if stored is not None and stored.revision:
@@ -76,8 +78,8 @@ def earlier_history(
     read_released: Callable[[], Collection[str]] = tuple,
     counts_since: Callable[[datetime], Iterable[KeyCount]] = lambda _: (),
 ) -> EarlierHistory | None:
-    """Return the backup of this cluster after which the running etcd has a history break. Return None if there is no
-    break or etcd is not serving requests.
+    """Look for a history break between this cluster's backups and the running etcd, and return the backup that precedes
+    it. Return None if no unacknowledged break is found or etcd is not serving requests.
 
     `read_released` returns the names of the backups whose break an operator has acknowledged on any host.
     `counts_since` yields the key counts recorded by other hosts.
@@ -126,8 +128,10 @@ def is_etcd_empty(facts: Facts) -> bool:
 
 
 def _not_continued(backups: Iterable[LastBackup]) -> dict[LastBackup, Fingerprint]:
-    """Return the `backups` that no newer backup continues, with their fingerprints. An unreachable repository is left
-    with an older backup, which would reveal less data loss.
+    """Return the `backups` with their fingerprints, omitting any backup whose history is continued by a newer one.
+
+    A repository that has been unreachable still holds an older backup. Comparing with that backup would understate the
+    data loss.
     """
     states = {backup: backup.fingerprint() for backup in backups}
 

@@ -126,8 +126,8 @@ def closed_paths(host: Host, etcd: Installation, data_dir: Path) -> Iterator[Clo
 
 
 def sync_seconds(directory: Path) -> tuple[float, ...]:
-    """Time 100 small writes with fsync to an anonymous temporary file, and return the sorted durations. Raise `OSError`
-    on failure.
+    """Time up to `SYNC_ROUNDS` small writes with fsync to an anonymous temporary file, and return the sorted durations.
+    The test stops early after `SYNC_SECONDS`. Raise `OSError` on failure.
     """
     seconds: list[float] = []
     deadline = time.monotonic() + SYNC_SECONDS

@@ -72,7 +72,9 @@ def lost_keys(
 def _compare(
     host: HostKeys, present: str, stored: Sequence[EncryptedValue], read_backups: ReadBackups
 ) -> LostKeys | None:
-    """Return the keys that the configuration `present` is missing to decrypt the `stored` values, or None if no key is missing."""
+    """Compare the configuration `present` with the `stored` values and return the keys that it is missing. Return None
+    if all values can be decrypted correctly.
+    """
     values = [value for value in stored if label_of(value.item.value).startswith(_LOCAL_KEYS)]
     plain = [value for value in stored if not label_of(value.item.value)]
     # An unencrypted value does not indicate a lost key, but the repaired file needs the `identity` provider to read it.
@@ -98,8 +100,10 @@ def _compare(
 
 
 def _is_suspect(host: HostKeys, facts: Facts, report: AssessmentReport | None) -> bool:
-    """Check whether a key may be missing, because the API server is failing or the configuration differs from the last
-    backup. This avoids the cost of reading every Secret unnecessarily.
+    """Check whether there is reason to suspect a missing key, such as a failing API server or a configuration that
+    differs from the last backup.
+
+    Reading every Secret is expensive, so it is done only in that case.
     """
     assert facts.api_server is not None
     waits_for_etcd = "etcd" in facts.api_server.failed_checks

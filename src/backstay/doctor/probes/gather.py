@@ -282,8 +282,8 @@ def _live(facts: Facts, probes: Probes, clock: Clock) -> LiveFacts | None:
 
 
 def _of_services(facts: Facts, probes: Probes, host: Host) -> _Running:
-    """Start the probes for container images and systemd units. They can matter even while etcd is healthy, because its
-    next start needs the images and its unit may time out.
+    """Start the probes for container images and systemd units. Both can matter even while etcd is healthy: its next
+    start needs the images, and systemd kills it if the unit's start times out.
     """
     running: _Running = {}
     if facts.is_pod and facts.discovery is not None:

@@ -37,8 +37,8 @@ def read_probe_failure(facts: Facts) -> str:
 
 
 def probe_failure(events: Iterable[JsonObject], now: float) -> str:
-    """Return the message of the failed probe that has just caused the kubelet to kill the container, or an empty
-    string.
+    """Return the failure message if the kubelet has just killed the container because of a failed probe. Otherwise
+    return an empty string.
 
     Probes also fail during a normal start, so a failure is reported only if there is a matching Event about the kill.
     """

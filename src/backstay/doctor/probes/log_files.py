@@ -36,8 +36,8 @@ def journal(unit: str, facts: Facts, probes: Probes, host: Host) -> Probe[Log]:
 
 
 def with_last_end(facts: Facts, host: Host) -> Facts:
-    """Add what the container runtime and kubelet report about an etcd that is down or has restarted. This is
-    informational and is not used by any rule.
+    """Add what the container runtime and kubelet report about an etcd that is down or has restarted. No rule requires
+    this information.
     """
     etcd = facts.installation
     has_restarted = any(member.events(EventKind.CRASH, EventKind.STOP) for member in facts.vitals if member.is_local)

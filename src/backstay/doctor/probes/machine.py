@@ -194,10 +194,10 @@ def _has_static_pods(facts: Facts) -> bool:
 
 
 def needed_names(facts: Facts) -> tuple[CertificateFile, ...]:
-    """Return the certificates, keeping the peer certificate's `wanted_names` only where they matter.
+    """Return the certificates, removing names from the peer certificate's `wanted_names` if no member uses them.
 
-    The names matter if other members are known or this host's address has changed. Members of a working cluster connect
-    to the URLs in the member list rather than those in the flags.
+    Members of a working cluster connect to the URLs in the member list rather than those in the flags. All names are
+    kept if this host's address has changed, or if other members are known but the cluster is not serving with them.
     """
     peer = facts.installation.paths.get("peer-cert-file") if facts.installation is not None else None
     members = facts.live.members if facts.live is not None and facts.serves else ()
@@ -371,8 +371,8 @@ def _moved_manifests(host: Host, found: EtcdHost, program: str) -> tuple[Path, .
 
 
 def _has_other_cgroup_driver(host: Host) -> bool:
-    """Check whether the kubelet and containerd use different cgroup drivers. kubeadm configures the kubelet for
-    `systemd`, but containerd defaults to `cgroupfs`.
+    """Check whether the kubelet uses the `systemd` cgroup driver while containerd does not. kubeadm configures the
+    kubelet for `systemd`, but containerd defaults to `cgroupfs`.
     """
     files, settings = HostFiles(host.root), "/etc/containerd/config.toml"
     kubelet = read_kubelet_settings(host.root, flags_in_unit(files))

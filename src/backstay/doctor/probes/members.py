@@ -118,8 +118,8 @@ def hashes(facts: Facts, clock: Clock) -> Mapping[str, DataHash]:
 
 
 def compare_data(facts: Facts, clock: Clock) -> ClusterState | None:
-    """Compare this host's data with the members that are serving without it, and check connectivity to the members that
-    are serving with it.
+    """Compare this host's data with that of members that are serving requests without this host. Also check
+    connectivity to the members that form a working cluster with this host.
 
     Return None if there is nothing to compare and no connection is blocked. Connectivity is checked because etcd keeps
     working behind a firewall that filters only one direction.
@@ -149,8 +149,10 @@ def decide_on_other_etcds(facts: Facts, clock: Clock) -> tuple[OtherEtcd, ...]:
 
 
 def own_sources(facts: Facts) -> ClusterState | None:
-    """Return the state of this member's files and of its latest backup for comparison. Return None if either is
-    unavailable or if `recover` would compare them by default.
+    """Return the state of this member's files and of its latest backup, so that the two can be compared.
+
+    Return None if either is unavailable, if other members are serving requests, or if `recover` would compare them by
+    default.
     """
     etcd, backup = facts.installation, facts.newest_backup
     has_own = isinstance(facts.stored, StoredFacts) and facts.stored.source is not None
@@ -301,8 +303,8 @@ def _peer(member: Member, etcd: Installation, why: str) -> Peer:
 
 
 def _share_cluster_id(one: Maybe[Answer], other: Maybe[Answer]) -> bool:
-    """Check whether two responses come from separate clusters with the same cluster ID. A host with a different ID was
-    probably removed and repurposed.
+    """Check whether two responses come from separate clusters with the same cluster ID. A host that reports a different
+    cluster ID was probably removed from this cluster and repurposed.
     """
     if isinstance(one, Unknown) or isinstance(other, Unknown):
         return False

@@ -30,8 +30,10 @@ def refusal_of_recover(facts: Facts, host: Host, clock: Clock) -> Refusal | None
 
 
 def _is_stopped_by_recover(facts: Facts, host: Host) -> bool:
-    """Check whether `recover` would stop etcd on this host itself. It does not for a Kubernetes distribution (it only
-    prints instructions), for a new host, or for StatefulSet pods, which are assessed together.
+    """Check whether `recover` would stop etcd on this host itself. It does not do so in these cases:
+    * a Kubernetes distribution, for which it only prints instructions
+    * a new host, which has nothing to stop
+    * StatefulSet pods, which are assessed together
     """
     if facts.discovery is None or facts.data_dir is None or distribution_of(facts.discovery) is not None:
         return False

@@ -145,8 +145,9 @@ def history(data_dir: Path, log_dir: Path | None, *, whole: bool) -> History:
 
 
 def other_stores(facts: Facts, host: Host) -> tuple[OtherStore, ...]:
-    """Find unused etcd data directories next to the current one and in common locations, with the longest revision
-    history first.
+    """Find unused etcd data directories next to the current one and in common locations.
+
+    They are sorted by revision, highest first. Directories whose revision was bumped by a restore come last.
     """
     found: list[OtherStore] = []
     taken = facts.discovery.directories_of_others(facts.installation) if facts.discovery is not None else ()

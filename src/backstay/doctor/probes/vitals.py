@@ -135,8 +135,8 @@ def _targets(facts: Facts) -> Iterator[_Target]:
     if facts.live is None or facts.options is None:
         return
     etcd, listed = facts.installation, {member.member_id: member for member in facts.live.members}
-    # Skip the slow login: etcd contacts the leader before it rejects a read, so an unauthenticated read can be timed
-    # as well.
+    # Do not log in, because that is slow. etcd contacts the leader before it rejects a read, so an unauthenticated read
+    # measures the same latency.
     options = replace(
         facts.options,
         credentials=facts.options.credentials.without_login(),
@@ -258,8 +258,8 @@ def _has_had_delays(member: Vitals) -> bool:
 
 
 def is_delayed(member: Vitals) -> bool:
-    """Check whether a read stalled during the observation, or a significant share of operations was slow. Isolated slow
-    requests and fsyncs are normal on a busy host.
+    """Check whether the observation shows stalls, failed requests or a significant share of slow operations. Isolated
+    slow requests and fsyncs are normal on a busy host.
     """
     seen = member.observation
     # A stall that starts near the end of the observation may affect only the last read.

@@ -57,6 +57,9 @@ def sign_again(paths: CertificatePaths, member: str, now: datetime) -> tuple[Wri
 def sign_authority_again(path: Path, now: datetime) -> tuple[WriteFile, ...]:
     """Return the step that renews a root CA certificate for ten years. The key is unchanged, so all certificates signed
     by the CA remain valid.
+
+    The result is empty if the key is unavailable, or if the file contains anything other than a single root
+    certificate.
     """
     issuer = _read_issuer(path)
     if issuer is None or issuer.certificate.issuer != issuer.certificate.subject or path.read_text().count("BEGIN") > 1:

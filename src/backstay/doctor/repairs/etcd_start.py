@@ -30,10 +30,11 @@ _WORD = re.compile(r"[\w./-]{4,}")
 
 
 def is_up(facts: Facts, diagnosis: Diagnosis, *, awaits_api_server: bool = False) -> bool:
-    """Check whether etcd is serving requests and no API server is still starting. An API server that needs another
-    repair is not waited for.
+    """Check whether the wait is over: etcd is serving requests, and the API server is not still starting. There is no
+    wait for an API server that needs another repair.
 
-    If this repair restarted the API server (`awaits_api_server`), it is waited for even if it is not running yet.
+    If this repair restarted the API server (`awaits_api_server`), the wait continues even if the API server is not
+    running yet.
     """
     server = facts.api_server
     is_coming = facts.kubelet_runs or (
@@ -73,11 +74,11 @@ def why_api_server_fails(facts: Facts) -> str:
 
 
 def has_other_reason(facts: Facts, diagnosis: Diagnosis, repair: Repair, since: datetime) -> bool:
-    """Check whether something unrelated to the repair is preventing the repaired component from working, in which case
-    undoing the repair would only add a second fault.
+    """Check whether the repaired component is failing for a reason unrelated to the repair. Undoing the repair would
+    then only add a second fault.
 
-    This covers a confirmed cause, a component that has not been started, an etcd that is still starting, and an
-    unrelated error logged after `since`.
+    Such reasons include a confirmed cause, a component that has not been started, an etcd that is still starting, and
+    an unrelated error logged after `since`.
     """
     if _fails_for_something_else(facts, diagnosis, repair, since):
         return True

@@ -125,7 +125,9 @@ class Executor:
         return Plan(repair, partial(Executor.fix, repair=repair, facts=facts)) if repair is not None else None
 
     def fix(self, repair: Repair, facts: Facts) -> RepairReport:
-        """Apply a repair. `RepairRefused`, `StartPrevented` and snapshot errors are raised before anything is changed."""
+        """Apply a repair. Raise `RepairRefused` or `StartPrevented` if a precondition is not met. These checks and the
+        snapshot come first, so their errors leave the host unchanged.
+        """
         with self._lock_journals(repair) as directory:
             for step in repair.steps:
                 step.require_unchanged()
@@ -200,8 +202,10 @@ class Executor:
 
     @contextlib.contextmanager
     def _lock_journals(self, repair: Repair) -> Iterator[Path]:
-        """Lock the host and yield the journal directory. A safe repair uses a temporary directory if the user cannot
-        write to /var/lib, for example when connecting to etcd from another machine.
+        """Lock the host and yield the journal directory.
+
+        If the repair is safe and the user cannot write to /var/lib, yield a temporary directory without locking. This
+        supports users who connect to etcd from another machine.
         """
         directory = self.machine.host.path(journals.DIRECTORY)
         existing = next(path for path in (directory, *directory.parents) if os.path.exists(path))
@@ -213,7 +217,7 @@ class Executor:
                 yield directory
 
     def _require_restartable(self, steps: Sequence[Step]) -> None:
-        """Verify that all affected components can be restarted. This is checked before the first change, because the
+        """Verify that the affected components can be restarted. This is checked before the first change, because the
         kubelet stops a pod as soon as its manifest changes.
         """
         for step in steps:
@@ -264,8 +268,8 @@ class Executor:
         return RepairReport(state=verdict, proof=proof, journal=journal.path)
 
     def _save_snapshot(self, journal: RepairJournal) -> None:
-        """Save a snapshot before the repair. A safe repair proceeds even if this fails, because it preserves all keys
-        and the disk may be too full for a snapshot.
+        """Save a snapshot if the repair affects an etcd that is serving requests. A safe repair proceeds even if the
+        snapshot fails, because the repair preserves all keys and the disk may be too full for a snapshot.
         """
         path = journal.path.with_name("before.db")
         machine = self.machine

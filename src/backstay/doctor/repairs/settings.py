@@ -4,6 +4,9 @@ file.
 Settings can be written in too many ways to know the right edit in advance. This module therefore tries small edits in
 memory, parses the result with the normal discovery code, and keeps an edit only if exactly the intended setting
 changed. Comments and formatting are preserved. If no edit passes, no repair is offered.
+
+Templates such as Docker Compose files cannot be verified in this way, so they are edited only where there is a single
+match.
 """
 
 import contextlib
@@ -22,7 +25,7 @@ type Edit = tuple[Path, str]
 type Reader = Callable[[HostFiles], Installation | None]
 
 _GENERATED = (InstallationKind.K3S, InstallationKind.RKE2, InstallationKind.OPENSHIFT, InstallationKind.KUBEADM_FILES)
-"""Installation kinds whose etcd settings cannot be edited because they are generated or do not exist."""
+"""Installation kinds whose etcd settings cannot be edited. They either generate the settings themselves or have none."""
 _LINE_START = r"^[ \t]*(?:- *|Environment=|export )?[\"']?"
 
 
@@ -52,7 +55,7 @@ class Draft(HostFiles):
 
     def substitute(self, title: str, pattern: str, new: str, is_right: Callable[[Installation], bool]) -> bool:
         """Apply a regular expression substitution to one configuration file, provided that `is_right` accepts the
-        resulting settings.
+        resulting settings. Edits to a template are not checked with `is_right`.
         """
         return self._keep_first_right_edit(title, self._substitutions(pattern, new), is_right)
 

@@ -116,13 +116,14 @@ class Step(ABC):
 
 @dataclass(frozen=True, slots=True)
 class Repair:
-    """The steps that fix one cause. If `is_safe` is true, `--fix --yes` applies the repair without the cause being
-    specified.
+    """The steps that fix one cause.
 
-    `keys_from` is the data directory whose keys etcd must serve afterwards, if it is not the current one. `moves_data`
-    indicates that a step moves one of etcd's data files. `is_requested` indicates that the repair only completes a
-    change that the administrator started and does not hide any keys, so the suggested command skips the confirmation
-    prompt. `prevention` explains how to keep the problem from recurring.
+    * `is_safe`: `--fix --yes` applies the repair even if the operator does not specify the cause.
+    * `keys_from`: the data directory whose keys etcd must serve afterwards, if it differs from the current one.
+    * `moves_data`: a step moves one of etcd's data files.
+    * `is_requested`: the repair only completes a change that the administrator started, and it does not hide any keys.
+      The suggested command therefore skips the confirmation prompt.
+    * `prevention`: how to keep the problem from recurring.
     """
 
     title: str
@@ -404,7 +405,8 @@ class RestartUnit(Restart):
 class RestartPod(Restart):
     """A step that restarts the static pod of `program`. `is_changed` indicates that its manifest has changed.
 
-    For etcd, `data_dirs` lists the possible spellings of its `--data-dir`, so that no other etcd is stopped by mistake.
+    For etcd, `data_dirs` lists the paths that its `--data-dir` flag may contain, so that no other etcd is stopped by
+    mistake.
     """
 
     program: str
@@ -554,8 +556,8 @@ class Promote(Step):
 
 @dataclass(frozen=True)
 class EncryptAgain(Step):
-    """A step that re-encrypts the values that the API server would decrypt with the wrong one of two identically named
-    aescbc keys.
+    """A step that re-encrypts values when two aescbc keys have the same name and the API server would decrypt with the
+    wrong one.
 
     `path` is the EncryptionConfiguration. Each value keeps its content and encryption key, so there is nothing to undo.
     """

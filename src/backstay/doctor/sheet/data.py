@@ -21,7 +21,7 @@ _LOG_FILE_BYTES = 64_000_000
 
 
 def data_cells(facts: Facts, own: str) -> list[Cell]:
-    """Return the fact sheet cells for this host's files."""
+    """Return the fact sheet cells for etcd's files on this host."""
     cells = _place(facts).cells(Row.DATA, own) + _settings(facts).cells(Row.SETTINGS, own)
     return cells if facts.serves else cells + _what_is_left(facts).cells(Row.DATABASE, own)
 

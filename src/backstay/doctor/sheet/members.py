@@ -200,8 +200,8 @@ def _add_connections(draft: CellDraft, member: Vitals, facts: Facts) -> None:
 
 
 def _add_lost_connections(draft: CellDraft, member: Vitals, facts: Facts) -> None:
-    """Add the lost peer connections. Failures caused by restarts are ignored, and the rest are flagged as unusual only
-    if there is also a symptom.
+    """Add the lost peer connections and failed messages. Connections that were lost during a restart are ignored. The
+    others are reported only if there is also a current symptom or an unhealthy member.
     """
     is_unusual = any(one.course is not Course.OVER for one in find_symptoms(facts.vitals))
     is_unusual = is_unusual or any(health.problem is not None for health in _asked(facts))

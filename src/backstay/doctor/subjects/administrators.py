@@ -1,5 +1,5 @@
-"""Check whether the API server grants access to its administrators. It reports itself as ready even when it rejects
-every kubectl request.
+"""Check whether the API server grants access to its administrators. An API server reports that it is ready even when it
+rejects every kubectl request.
 """
 
 from collections.abc import Iterator
@@ -27,8 +27,10 @@ def _kubectl(facts: Facts) -> KubectlResult | None:
 
 @rule(Link.KUBECTL, "locked-out", LOCKED_OUT)
 def locked_out(facts: Facts, proof: Finding) -> Advice:
-    """Return the advice for administrators who are locked out. kubeadm's super-admin.conf works without a role binding,
-    and restoring a single object creates only what is missing.
+    """Return the advice for administrators who are locked out.
+
+    The suggested commands use kubeadm's super-admin.conf, which works without a role binding. Restoring the binding
+    from a backup is safe because only missing objects are created.
     """
     result = _kubectl(facts)
     assert result is not None

@@ -290,8 +290,8 @@ def not_reached(facts: Facts, proof: Finding) -> Advice:
 
 
 def _role_of_unready(facts: Facts, proof: Finding) -> Role:
-    """Treat the finding as a timeout, unless the API server's readiness checks or log do not suggest that it is waiting
-    for etcd.
+    """Treat the finding as a timeout if the API server may be waiting for etcd, judging by its readiness checks or its
+    log. Otherwise, treat it as a symptom.
     """
     server = facts.api_server
     assert server is not None

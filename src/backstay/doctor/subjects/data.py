@@ -125,7 +125,7 @@ def _usual_codes(stored: StoredFacts, facts: Facts) -> set[str]:
 def directories(facts: Facts) -> Iterator[Finding]:
     """Compare the directories in etcd's flags with the directories on disk."""
     etcd = facts.installation
-    # Stopped containers are skipped because the reason that they stopped takes precedence.
+    # A stopped container is skipped, because the reason why it stopped is more important.
     if etcd is not None and (facts.etcd_processes or etcd.kind is not InstallationKind.CONTAINER):
         for name in {"data-dir", "wal-dir"}.intersection(etcd.unmounted):
             origin = f"--{name}={etcd.flags[name]}" if name in etcd.flags else f"the default --{name}"
@@ -158,10 +158,11 @@ def _needs_raft_snapshot(facts: Facts) -> bool:
 
 
 def _advice_to_keep_container(facts: Facts) -> str:
-    """Return advice not to replace the container until the other members are known to have quorum without it.
+    """Return a warning not to replace the container yet, because a replacement starts without data and can only join a
+    cluster that has quorum.
 
-    A replacement container starts without data and can only join a cluster that has quorum. The advice is empty if this
-    member has no data to lose or is the only voting member.
+    The result is empty if the other members are known to have quorum without this one, if this member has no data to
+    lose, or if it is the only voting member.
     """
     own, *others = state_of(facts).members
     voters = [other for other in others if not other.is_learner]
@@ -211,7 +212,7 @@ def _store_with_the_data(facts: Facts) -> OtherStore | None:
 
 
 def _unmounted_store(facts: Facts) -> OtherStore | None:
-    """Return the data directory found at the `--data-dir` path on the host if it is not mounted in the container. This
+    """Return the etcd data at the `--data-dir` path on the host, if that path is not mounted in the container. This
     happens when the operator has restored or moved the data there.
     """
     return next((other for other in known(facts.other_stores) if other.directory == facts.data_dir), None)

@@ -51,7 +51,7 @@ there is no space for the next one.
 """
 LOW_SHARE = 0.10
 EVICTION_MARGIN_SHARE = 0.03
-"""The margin above the kubelet's eviction threshold at which low disk space is reported, as a fraction of the disk size."""
+"""The minimum margin between the low disk space warning and the kubelet's eviction threshold, as a fraction of the disk size."""
 INODES_LOW_SHARE = 0.05
 FEWEST_INODES = 16
 """The number of free inodes below which a disk is considered full. etcd creates few files, but exits if it cannot create one."""

@@ -154,7 +154,7 @@ def recovery_open(facts: Facts, proof: Finding) -> Advice:
         peer = facts.serving_peers[0]
         if (
             peer.ids and facts.identity.node_id and facts.identity.node_id not in peer.ids
-        ):  # The peer does not list this member, so it cannot be part of the old cluster.
+        ):  # The peer does not list this member, so the peer cannot belong to the old cluster.
             return suggest(OWN, "sudo backstay recover --join {} --founder {}", peer.url, hex_id(min(peer.ids)))
         return recovery.restore(facts)
     alone = suggest(OWN, "sudo backstay recover{}", options("--gone", [peer.name for peer in facts.peers]))
@@ -203,7 +203,7 @@ def permission_missing(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.PROCESS, "server-not-running", SERVER_NOT_RUNNING, role=Role.SYMPTOM)
 def server_not_running(facts: Facts, proof: Finding) -> Advice:
-    """Suggest starting k3s or RKE2, unless its data might be in another directory, in which case starting it would
+    """Suggest starting k3s or RKE2, unless its data might be in another directory. Starting it without its data would
     create a new cluster.
     """
     return facts.other_stores if isinstance(facts.other_stores, Unknown) else service.start_etcd(facts)

@@ -37,14 +37,14 @@ from backstay.text.phrases import contains_phrase
 RECENT = timedelta(minutes=10)
 """The maximum age of a relevant kubelet error. The kubelet repeats a persistent error at least every five minutes."""
 SETTLED = timedelta(minutes=2)
-"""The time after which a start is considered successful. k3s and RKE2 log `is up and running` before they join etcd, so
-a more recent message does not show that they work.
+"""How long after logging `is up and running` a k3s or RKE2 server is considered to have started successfully. Both log
+this message before they join etcd, so a recent one does not show that they work.
 """
 FEWEST_REPEATS = 3
 """The number of elections or slow writes that indicates a problem. One or two are normal after startup."""
 FEWEST_KILLS = 2
-"""The number of terminations by a signal that indicates a problem, since a single one may have been a deliberate stop.
-One is enough if the cgroup driver is mismatched or systemd is still waiting for etcd to start.
+"""How many times etcd must be terminated by a signal before this is reported, because a single signal may have been a
+deliberate stop. One is enough if the cgroup driver is mismatched or systemd is still waiting for etcd to start.
 """
 
 

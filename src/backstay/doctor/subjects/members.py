@@ -215,10 +215,10 @@ def _unstarted_learners(facts: Facts) -> list[Member]:
 
 
 def _outdated_address(facts: Facts) -> SetPeerUrls | None:
-    """Return a step that updates the local member's peer URL, or `None` if it is current.
+    """Return a step that updates the local member's peer URL if it is outdated, or `None` otherwise.
 
-    The URL is outdated if a k3s or RKE2 server has changed its address, or if the member was restored with the default
-    peer URL.
+    Two cases are detected: a k3s or RKE2 server that has changed its address, and a member that was restored with the
+    default peer URL.
     """
     if facts.live is None or not facts.serves or facts.installation is None or facts.installation.data_dir is None:
         return None
@@ -366,8 +366,8 @@ begun_apart = rule(Link.MEMBER, "data-apart", BEGUN_APART, explains=(CLUSTER_MIS
 
 
 def _list_of_the_cluster(facts: Facts) -> str:
-    """Return the correct `--initial-cluster` for a member that was added but has never started, or an empty string for
-    other members.
+    """Return the correct `--initial-cluster` for a member that was added but has never started. The result is empty for
+    other members, or if the flag is already correct.
 
     etcd compares only the peer URLs. The names are arbitrary, but they must be unique and the local member's name must
     match `--name`.
@@ -408,7 +408,7 @@ def learner_not_started(facts: Facts, proof: Finding) -> Advice:
 
 
 def address_repair(facts: Facts) -> Repair | None:
-    """Return a repair that updates the local member's peer URL, or `None` if the member list already matches its configuration."""
+    """Return a repair that updates the local member's peer URL, or `None` unless `_outdated_address` reports it as outdated."""
     step = _outdated_address(facts)
     return Repair("update this member's peer URL in the member list", (step,)) if step is not None else None
 

@@ -109,8 +109,8 @@ def _unresolved_client_names(facts: Facts) -> tuple[str, ...]:
 
 @check("connections", "connections between the members")
 def connections(facts: Facts) -> Iterator[Finding]:
-    """Look for peer connectivity problems in the configuration and log of a member that is unhealthy or cut off from
-    the others.
+    """Check the connections between members. If the local member is unhealthy, also search its configuration and log
+    for the cause.
     """
     etcd = facts.installation
     if etcd is None or etcd.data_dir is None:
@@ -246,7 +246,9 @@ def _uses_names(facts: Facts) -> bool:
 
 
 def _listed_with_other_scheme(facts: Facts) -> str:
-    """Return the local member's stored peer URL if it differs from the advertised URL only in its scheme."""
+    """Return the local member's stored peer URL if it has the advertised address but a scheme (HTTP or HTTPS) on which
+    etcd does not listen. Otherwise, return an empty string.
+    """
     members = facts.stored.members if isinstance(facts.stored, StoredFacts) else ()
     listed = [url for member in members if member.id == facts.identity.node_id for url in member.peer_urls]
     places = {url.partition("://")[2] for url in urls_of(facts.flags, ADVERTISED)}
@@ -318,8 +320,8 @@ def address_not_here(facts: Facts, proof: Finding) -> Advice:
 
 
 def _of_copied_settings(facts: Facts, wrong: str) -> dict[str, str]:
-    """Return corrected flags if the configuration was copied from another member, whose address in `--initial-cluster`
-    is `wrong`.
+    """Return corrected flags if the configuration was copied from another member. `wrong` is that member's address in
+    `--initial-cluster`.
     """
     listed = {host_of(url): name for name, url in initial_cluster(facts.flags)}
     here = next((host for host in listed if host in facts.addresses and not is_loopback(host)), "")

@@ -97,7 +97,9 @@ def processes(facts: Facts) -> Iterator[Finding]:
 
 @check("machine", "binary, CPU architecture, file descriptors and locks")
 def machine(facts: Facts) -> Iterator[Finding]:
-    """Report host and unit problems that prevent etcd from starting or will cause systemd to terminate it."""
+    """Report problems with the host or the systemd unit that prevent etcd from starting, or that will cause systemd to
+    terminate it.
+    """
     if (etcd := facts.installation) is None:
         return
     # `Type=oneshot` has no start timeout by default, so systemd does not necessarily terminate a healthy etcd.

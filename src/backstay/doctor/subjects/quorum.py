@@ -255,8 +255,8 @@ def not_started(facts: Facts, proof: Finding) -> Advice:
 def _role_of_silence(facts: Facts, proof: Finding) -> Role:
     """Classify an unreachable member.
 
-    It is treated as a timeout if it is running but out of file descriptors, and as only a risk if the cluster has a
-    leader and the API server does not use the member.
+    A member that is running but has run out of file descriptors is treated as a timeout. Otherwise, it is only a risk
+    if the cluster has a leader and the API server does not use that member.
     """
     is_running = proof.severity is Severity.WARNING
     if is_running and any(one.sign is Sign.OPEN_FILES for one in find_symptoms(facts.vitals)):

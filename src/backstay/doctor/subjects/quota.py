@@ -126,8 +126,8 @@ def exceeded(facts: Facts, proof: Finding) -> Advice:
 
 
 def _who_should_compact(facts: Facts) -> str:
-    """Return advice on the setting that prevents the database from filling up again, or an empty string if this host's
-    API server compacts etcd.
+    """Return advice on the setting that prevents the database from filling up again. The result is empty on a
+    Kubernetes control-plane host, because the API server compacts etcd.
     """
     if (
         facts.is_pod

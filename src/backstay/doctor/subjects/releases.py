@@ -91,7 +91,7 @@ _WHILE_ETCD_RUNS = {
         "before upgrading, start every member once on etcd 3.5.24 or a later 3.5 release, which repairs the member list"
     ),
 }
-"""Remedies for data that the upgrade target would reject, keyed by finding code.
+"""Remedies, keyed by finding code, for data that the target version of an upgrade would reject.
 
 They replace the default remedies, which assume that etcd already fails to start.
 """
@@ -121,7 +121,7 @@ def releases(facts: Facts) -> Iterator[Finding]:
 
 @check("data-releases", "data written by a different etcd version")
 def data_releases(facts: Facts) -> Iterator[Finding]:
-    """Report data that this host's etcd version rejects or, if etcd is running, that the next version will reject."""
+    """Report data that this host's etcd version rejects. If etcd is running, report only v2 keys, which etcd 3.6 will reject."""
     if (minor := minor_of(facts.release)) is None or isinstance(history := facts.history, Unknown):
         return
     if not facts.serves and facts.own_answer is None:
@@ -228,7 +228,7 @@ def other_release(facts: Facts, proof: Finding) -> Advice:
     """Return the advice for data that the installed etcd version rejects.
 
     For a single member, a recovery rewrites the data for that version. In a multi-member cluster, the version must be
-    changed instead.
+    changed instead. v2 requests in the WAL always require manual action.
     """
     if proof.code == V2_REQUESTS.code:
         return service.by_hand(facts, proof)

@@ -53,8 +53,8 @@ def saved_files(facts: Facts) -> Iterator[Finding]:
 def _missing(facts: Facts) -> list[MissingFile]:
     """Return the missing files that should be restored from a backup.
 
-    The list is empty if a manifest was only moved, by the operator or by an unfinished recovery, because other rules
-    handle that case.
+    The list is empty if a manifest was only moved or a recovery is unfinished, because other rules handle those cases.
+    It is also empty if the API server would start against an empty etcd.
     """
     if facts.backup_with_files is None or facts.open_recovery:
         return []
@@ -107,8 +107,10 @@ def _cause(facts: Facts) -> str:
 
 
 def _advise(facts: Facts, proof: Finding) -> Advice:
-    """Restore the missing files, leaving etcd's data and membership unchanged. If the whole control plane must be
-    reinstalled, suggest `recover` instead.
+    """Restore the missing files, leaving etcd's data and membership unchanged.
+
+    If the whole control plane is missing, suggest `recover` instead, unless this member still has data and can rejoin
+    the other members.
     """
     backup = facts.backup_with_files
     assert backup is not None
@@ -135,8 +137,8 @@ def _advise(facts: Facts, proof: Finding) -> Advice:
 
 
 def _mismatched_pairs(backup: SavedBackup, facts: Facts) -> Iterator[tuple[str, str]]:
-    """Yield the path of each missing certificate or private key, paired with its counterpart on the host, if the
-    backed-up file does not match that counterpart.
+    """Yield the certificate and private key pairs that would not match after a restore. Each pair consists of the path
+    of the missing file and the path of its counterpart, which is still on the host.
     """
     saved = {file.listed.path: file.content for file in backup.files or ()}
     missing = {file.path for file in facts.missing_files}
@@ -181,7 +183,9 @@ def _restore_steps(backup: SavedBackup, facts: Facts) -> Iterator[Step]:
 
 
 def _guarded(manifest: CompanionFile, host: HostFiles) -> CompanionFile:
-    """Return `manifest`, modified if etcd's WAL is also missing so that etcd does not create a new, empty cluster."""
+    """Return `manifest`. If it is etcd's manifest and the WAL is also missing, modify it so that etcd does not create a
+    new, empty cluster.
+    """
     text = manifest.content.decode()
     pod = read_pod(text)
     if ETCD not in pod.programs:

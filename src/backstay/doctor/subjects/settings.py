@@ -43,7 +43,8 @@ _GATES = "feature-gates"
 def settings(facts: Facts) -> Iterator[Finding]:
     """Validate the configuration of this host's etcd.
 
-    Validation is skipped if k3s generates the configuration, or if etcd is healthy and has therefore accepted it.
+    If k3s generates the configuration, or if etcd is healthy and has therefore accepted it, only `--force-new-cluster`
+    is checked.
     """
     etcd = facts.installation
     if etcd is None or etcd.kind is InstallationKind.EXTERNAL or not (etcd.flags or etcd.strays):

@@ -92,8 +92,8 @@ def _is_overdue(certificate: CertificateFile, now: datetime) -> bool:
 
 
 def _unloaded_authority(facts: Facts) -> Path | None:
-    """Return a CA file that has changed since etcd started, if etcd is rejecting this host's client certificate or the
-    other members.
+    """Return a CA file that has changed since etcd started, but only if etcd is rejecting the certificate of this
+    host's client or of another member.
     """
     etcd = facts.installation
     if etcd is None or facts.live is None or facts.options is None or not are_valid(facts):
@@ -125,8 +125,8 @@ def are_valid(facts: Facts) -> bool:
 
 
 def charged_to_its_host(finding: Finding, line: str, facts: Facts) -> Finding:
-    """Attribute a certificate error in etcd's log to the peer that presented the certificate, if the local certificates
-    are valid. Otherwise, return `finding` unchanged.
+    """Attribute a certificate name or key usage error in etcd's log to the peer that presented the certificate,
+    provided that the local certificates are valid. Any other `finding` is returned unchanged.
     """
     is_of_peer = finding.code in (CERTIFICATE_NAMES.code, CERTIFICATE_USAGE.code)
     if not is_of_peer or not facts.peers or not are_valid(facts):

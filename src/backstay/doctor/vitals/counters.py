@@ -105,8 +105,8 @@ class Period:
     open_requests: Mapping[str, int] = field(default_factory=dict)
     """The number of in-flight requests per gRPC method: the lower of the counts at the start and the end of the period."""
     is_catch_up: bool = False
-    """Whether the snapshots in this period were requested by the change archive to catch up on a backlog, rather than
-    by a backup.
+    """Whether this period's snapshots were requested by the change archive rather than by a backup. The archive uses
+    snapshots to catch up on a backlog.
     """
 
     @property

@@ -182,10 +182,10 @@ def stalled_syncs(member: Vitals, members: Sequence[Vitals]) -> int:
 
 
 def _stalls_in_turn(member: Vitals, members: Sequence[Vitals]) -> Course | None:
-    """Return the cluster-wide status of stalled fsyncs if `member` is one of several affected members, or `None`
-    otherwise.
+    """Detect stalled fsyncs that affect `member` and at least one other member. Return their `Course` for the cluster
+    as a whole, or `None` if they are too few or are over.
 
-    Stalls are counted across members, like symptoms, because a stalled leader loses its leadership and the next stall
+    Like symptoms, stalls are counted across members, because a stalled leader loses its leadership and the next stall
     then hits the new leader.
     """
     counts = [stalled_syncs(one, members) for one in members]

@@ -26,8 +26,8 @@ MOST_SAMPLES = 150
 
 _SPACING_SECONDS = 240
 _CATCH_UP_CHANGES = 500
-"""The number of changes in a period that suggests that the change archive was catching up. It is half the backlog at
-which the archive reads from a snapshot, because a backlog can span two periods.
+"""The number of changes in one period from which the change archive may have been catching up. The archive reads a
+large backlog from a snapshot. This value is half of that backlog size, because a backlog can span two periods.
 """
 _BACKUP_LEAD_SECONDS = 30
 """The maximum delay between a backup's recorded start time and its snapshot request."""
@@ -82,7 +82,8 @@ def read_history(file: Path) -> WatchHistory:
 
 
 def with_sample(samples: Sequence[Sample], new: Sample) -> tuple[Sample, ...]:
-    """Add `new` to `samples` and thin out the old samples.
+    """Add `new` to `samples` and thin out the old samples. `new` is dropped if it follows the previous sample too
+    closely.
 
     All samples from the last hour are kept. For earlier times, one sample per hour is kept, plus the samples just
     before and after a stall.

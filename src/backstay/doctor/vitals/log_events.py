@@ -109,8 +109,8 @@ class RecentLog:
     complaint: Complaint | None = None
     fatal: Complaint | None = None
     restarts: int = 0
-    """The restart count reported by etcd's supervisor, which has no timestamps. It is 0 if the log shows when the
-    restarts began.
+    """The restart count reported by etcd's supervisor. This count has no timestamps, so it is set to 0 if the log
+    already shows when the restarts began.
     """
 
 
@@ -213,8 +213,8 @@ def _end_of(life: Life, booted: float, changed: float) -> Event | None:
     """Return the crash or stop event of a process that was later restarted. The event's `seconds` is the process
     lifetime, or 0 if unknown.
 
-    Failed starts are ignored because the current process has since got further. Stops for a configuration change are
-    also ignored.
+    Return None for a failed start, because a later start has progressed further, and for a stop that applied a
+    configuration change.
     """
     if life.replaced is None or not life.has_served:
         return None

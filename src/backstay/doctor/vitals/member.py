@@ -34,15 +34,15 @@ class Observation:
 
     @property
     def pauses(self) -> list[float]:
-        """The response times that greatly exceed the fastest response, which approximates the network latency between
-        doctor and the member.
+        """The response times that are much longer than the fastest one. The fastest response approximates the network
+        latency between doctor and the member.
         """
         return [seconds for seconds in self.answers if seconds - min(self.answers) >= PAUSE_SECONDS]
 
     @property
     def read_seconds(self) -> float:
-        """The median read latency within the cluster, or 0 with fewer than two reads, because a single slow read is not
-        significant.
+        """The median read latency, excluding the network latency between doctor and the member. It is 0 if there are
+        fewer than two reads, because a single slow read is not significant.
         """
         return median(self.reads) - median(self.answers or [0]) if len(self.reads) > 1 else 0.0
 

@@ -333,7 +333,7 @@ class AsyncCaller:
 
     async def _token_for(self, link: AsyncLink, seconds: float, *, has_choice: bool) -> str:
         """Return the auth token to send, or an empty string if none is needed. Authenticate first if necessary, and
-        raise `CallFailed` if the member is unable to do so.
+        raise `CallFailed` if this member cannot handle the request at the moment.
         """
         if (token := self._token) is not None:
             return token

@@ -137,8 +137,8 @@ class AsyncConnection:
         self._flush_soon()
 
     def _check_life(self) -> None:
-        """Send a keepalive ping if the server is idle while calls are in progress, and close the connection if it does
-        not respond.
+        """Send a keepalive ping if the server has been silent while calls are in progress. Close the connection if the
+        server does not respond.
         """
         silence = self._loop.time() - self._heard
         if self._session.has_silent_ping and silence >= self._timeout_seconds:

@@ -33,8 +33,8 @@ class AsyncCandidate:
 
     @property
     def is_there(self) -> Compare:
-        """A transaction condition that this candidate's key still exists. After `enter`, this means that it holds the
-        lock or is the leader.
+        """A transaction condition that is true while this candidate's key exists. After `enter`, it shows that the
+        candidate still holds the lock or is the leader.
         """
         return Compare.create_revision(self.key, "=", self.revision)
 

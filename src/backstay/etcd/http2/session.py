@@ -61,7 +61,7 @@ class Call:
         """The number of received bytes that have not yet been acknowledged with a WINDOW_UPDATE."""
         self.has_headers = False
         self.window = 0
-        """This call's receive window if it is larger than the session's default, or 0 otherwise."""
+        """The receive window of this call if `widen_window` has enlarged it, or 0 otherwise."""
         self.at_second_answer: bytes | None = None
         """A message to send as soon as the server's second message starts to arrive."""
 

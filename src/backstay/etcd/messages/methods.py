@@ -53,8 +53,8 @@ class Method[Request: Message, Response]:
     def may_repeat(self, request: Request) -> bool:
         """Check whether `request` can safely be retried.
 
-        Retrying a lease grant only leaves an unused lease, which expires. A grant with an explicit ID is not retried,
-        because it would fail if the first attempt succeeded.
+        A lease grant can be retried because, at worst, it leaves behind an unused lease that will expire. A grant with
+        an explicit ID is not retried, because it would fail if the first attempt succeeded.
         """
         if isinstance(request, rpc.LeaseGrantRequest):
             return not request.ID

@@ -32,8 +32,8 @@ _WINDOW_VALUES = 750
 """The target number of keys per window when values are included. It is lower because those pages are shorter."""
 _MOST_WINDOW_VALUES = 3 * _WINDOW_VALUES
 _GROWTH_BITS = 4
-"""The number of bits by which a sparse window is widened. Faster growth would cross a gap in fewer requests, but etcd
-would count more of the keys beyond the gap.
+"""The number of bits by which a window is widened if it contained too few keys. Faster growth would cross a gap in the
+key space in fewer requests, but etcd would have to count more of the keys beyond the gap.
 """
 
 

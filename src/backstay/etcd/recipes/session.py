@@ -29,19 +29,19 @@ _SHORTEST_ATTEMPT_SECONDS = 0.5
 
 
 class Session:
-    """A context manager that grants a lease of `ttl_seconds`, keeps it alive and revokes it on exit, which deletes its
-    keys.
+    """A context manager that grants a lease of `ttl_seconds` and keeps it alive. On exit, it revokes the lease, which
+    deletes the attached keys.
 
-    If no renewal succeeds in time, the lease is considered lost. Renewals still continue until etcd reports that the
-    lease has expired, because etcd resets lease TTLs after an outage, and an application that ignores the loss is safer
-    if it keeps its locks.
+    If no renewal succeeds in time, the lease is considered lost. Renewals nevertheless continue until etcd reports that
+    the lease has expired. etcd resets lease TTLs after an outage, and an application that ignores the loss is safer if
+    it keeps its locks.
     """
 
     def __init__(self, client: Client, *, ttl_seconds: int = DEFAULT_TTL_SECONDS) -> None:
         self.client = client
         self._lease_id: LeaseId | None = None
         self.ended = Event()
-        """An event that is set once the lease, or the key that it was granted for, is known to no longer exist."""
+        """An event that is set once it is certain that the lease, or the key attached to it, no longer exists."""
         self._ttl_seconds = ttl_seconds
         self._process = os.getpid()
         self._safe_until = math.inf
@@ -127,7 +127,7 @@ class Session:
         Worker(partial(self._notify, callback), "backstay-lost")
 
     def end(self) -> None:
-        """Record that the lease, or the key that it was granted for, no longer exists."""
+        """Record that the lease, or the key attached to it, no longer exists."""
         if not self._is_closed:
             self.ended.set()
             self._stop_waiting()
@@ -178,7 +178,7 @@ class Session:
                 failures = 0
             except errors.BackstayError as problem:
                 failures += 1
-                # Until it is considered lost, the lease is still valid regardless of the error.
+                # Whatever the error, the lease remains valid until it is considered lost.
                 if not problem.kind.retryable and self.is_lost:
                     self.end()
         self._revoke(self._ttl_seconds)
@@ -199,8 +199,8 @@ class Session:
     def _attempt_seconds(self, failures: int) -> float:
         """Return the timeout for one request.
 
-        With several endpoints, it starts short so that a hung member leaves time to try the others, and grows each
-        round to allow for a slow cluster.
+        With several endpoints, the timeout starts short so that there is time to try the other members if one hangs. It
+        grows with each round of attempts to allow for a slow cluster.
         """
         options = self.client.options
         if len(options.endpoints) == 1:

@@ -9,8 +9,9 @@ connections.
     the deadline expires                        fails                                   start at the next endpoint
     the token is rejected                       is retried with a new token
 
-A write that may have been applied is never retried. If all endpoints fail but one of them has responded before, the
-call keeps retrying until its deadline, to allow time for an election or a restart.
+A write that may have been applied is not retried unless it is safe to repeat. If there are several endpoints and all of
+them fail, the call by default keeps retrying until its deadline, to allow time for an election or a restart. It does so
+only if one of the endpoints has responded before.
 """
 
 import logging
@@ -356,7 +357,7 @@ class Caller:
 
     def _token_for(self, link: Link, seconds: float, *, has_choice: bool) -> str:
         """Return the auth token to send, or an empty string if none is needed. Authenticate first if necessary, and
-        raise `CallFailed` if the member is unable to do so.
+        raise `CallFailed` if this member cannot handle the request at the moment.
         """
         if (token := self._token) is not None:
             return token

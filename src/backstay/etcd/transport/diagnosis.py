@@ -89,8 +89,8 @@ def explain(
 def after_answers(problem: errors.BackstayError) -> errors.BackstayError:
     """Adjust a connection error for an endpoint that has responded to this client before.
 
-    The credentials are known to work, so a connection that is closed without an error means that the member is down
-    behind a proxy or port forwarder.
+    The credentials are known to work. If the connection is now closed without an error, the likely cause is a proxy or
+    port forwarder in front of a member that is down.
     """
     if not isinstance(problem, errors.EndpointTls) or not isinstance(problem.__cause__, NoGreeting | ssl.SSLEOFError):
         return problem

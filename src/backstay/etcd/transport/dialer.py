@@ -21,7 +21,7 @@ class Dialed(NamedTuple):
 
 
 def dial(endpoint: Endpoint, options: ConnectionOptions, clock: Clock, *, waits: bool) -> Dialed:
-    """Connect to `endpoint` within the dial timeout. If `patient` is set, retry failed attempts until the timeout
+    """Connect to `endpoint` within the dial timeout. If `waits` is set, retry failed attempts until the timeout
     expires.
 
     Raises `EndpointUnreachable`, `EndpointTls`, `CredentialsUnreadable` or `CredentialsInvalid`.

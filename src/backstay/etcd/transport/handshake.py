@@ -42,11 +42,12 @@ class NoGreeting(Exception):
 def open_wire(
     endpoint: Endpoint, context: ssl.SSLContext | None, server_name: str, seconds: float, *, waits: bool = False
 ) -> tuple[Wire, Session]:
-    """Connect to `endpoint` and complete the HTTP/2 handshake.
+    """Connect to `endpoint` and complete the HTTP/2 handshake. Raises `OSError`, `ssl.SSLError` or `NoGreeting` on
+    failure.
 
-    If `patient` is set, retry for `seconds`, because a member that worked before may be restarting. Raises `OSError`,
-    `ssl.SSLError` or `NoGreeting`. An audit event is raised first, so that a lab's audit hook can block addresses
-    outside the lab.
+    If `waits` is set, keep retrying for `seconds`, because a member that worked before may be restarting. TLS and DNS
+    errors are not retried. Before a TCP connection, an audit event is emitted so that a lab's audit hook can block
+    addresses outside the lab.
     """
     if not endpoint.is_unix:
         sys.audit("backstay.connect", endpoint.host, endpoint.port)
@@ -188,7 +189,7 @@ def _first_to_accept(addresses: Sequence[_Address], ends: float) -> socket.socke
 def new_selector() -> selectors.BaseSelector:
     """Return a selector that has no file descriptor and so does not need closing.
 
-    `select` is the fallback because eventlet removes `poll` and patches `select`.
+    `poll` is preferred. The fallback is `select`, because eventlet removes `poll` but patches `select`.
     """
     kind: type[selectors.BaseSelector] = getattr(selectors, "PollSelector", selectors.SelectSelector)
     return kind()

@@ -30,7 +30,7 @@ class Extension:
     """The new leaf pages of the extended bucket."""
     meta: Meta
     passing_pages: int
-    """The number of added pages other than `leaves`. The next extension replaces these pages, which then become free."""
+    """The number of added pages other than `leaves`. These pages normally become free when the database is next extended."""
 
     @property
     def size(self) -> int:
@@ -45,8 +45,8 @@ class Extension:
     def next_meta_page(self, database: Database) -> tuple[int, bytes]:
         """Return the offset and content of the meta page that commits this extension to `database` in place."""
         number = 1 if database.metas[0] is database.meta else 0
-        # bbolt writes transaction N to meta page N % 2, so choose an ID that makes its next transaction overwrite the
-        # older meta page.
+        # bbolt writes transaction N to meta page N % 2. Choose the transaction ID so that bbolt's next transaction
+        # overwrites the older meta page.
         transaction = database.meta.transaction + 1
         transaction += (transaction + number) % 2
         return number * database.page_size, layout.encode_meta_page(number, replace(self.meta, transaction=transaction))

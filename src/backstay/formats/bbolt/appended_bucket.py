@@ -1,4 +1,4 @@
-"""Support for append-only buckets, whose existing items are unchanged and whose new items all sort after them.
+"""Support for append-only buckets, in which existing items do not change and new items sort after them.
 
 `build` produces the same pages as for any other input, but much faster, because it copies unchanged leaf pages
 verbatim. Only the last leaf can receive new items.
@@ -19,8 +19,8 @@ _LEAVES_AT_ONCE = 512
 
 @dataclass(frozen=True, slots=True)
 class OldLeaves:
-    """Existing leaf pages that can be copied without renumbering, with the first key and page number of each, their raw
-    bytes and their item count.
+    """Existing leaf pages that can be copied without renumbering. `leaves` contains the first key and page number of
+    each leaf, and `pieces` contains their raw bytes.
     """
 
     leaves: list[tuple[bytes, int]]
@@ -32,7 +32,9 @@ class OldLeaves:
 
 
 class Grown:
-    """An iterable of the items of `bucket` followed by `more`, whose keys must all be greater."""
+    """An iterable over the items of `bucket` followed by the items of `more`. All keys in `more` must sort after the
+    keys in `bucket`.
+    """
 
     def __init__(self, database: Database, bucket: Bucket, more: Iterable[Item] = ()) -> None:
         self.database = database
@@ -43,7 +45,7 @@ class Grown:
         return chain(self.bucket.items(), self.more)
 
     def fills_more_than(self, size: int) -> bool:
-        """Check whether the bucket is not inline and its items take more than `size` bytes."""
+        """Check whether the bucket is not inline and its items, together with a page header, take more than `size` bytes."""
         if not self.bucket.root:
             return False
         taken = accumulate(len(key) + len(value) + layout.ELEMENT_SIZE for key, value in self.bucket.items())

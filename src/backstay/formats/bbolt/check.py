@@ -323,7 +323,7 @@ Report = Callable[[FindingKind, str, str, int | None], None]
 
 def check_free_list(database: Database, in_use: bytearray, report: Report) -> list[int]:
     """Check the stored freelist against `in_use`, which has one byte per page. Return the pages that are neither in use
-    nor listed as free.
+    nor listed as free, or an empty list if the file has no readable freelist.
     """
     meta = database.meta
     if not meta.stores_freelist:

@@ -43,8 +43,8 @@ class Hole(NamedTuple):
 class Found(NamedTuple):
     """A readable leaf, with its page number (0 for an inline bucket), its length in pages and its elements.
 
-    `data_at` is the file offset of `elements.data`. If some of the leaf's pages were overwritten or lie beyond the end
-    of the file, `broken` contains their numbers and `elements` contains only the surviving elements.
+    `data_at` is the file offset of `elements.data`. If the leaf is partly overwritten or truncated, `elements` contains
+    only the surviving elements, and `broken` contains the numbers of the pages where the corruption was found.
     """
 
     number: int
@@ -150,8 +150,8 @@ def pages_in_file(database: Database) -> int:
 def in_order(
     found: Found, page_size: int, lower: bytes, upper: bytes | None, is_key: Callable[[bytes], bool]
 ) -> list[Found]:
-    """Split a leaf into sequences of elements whose keys are valid, ascending and within the bounds. Each discarded
-    element starts a new sequence.
+    """Split a leaf into pieces that contain only valid, ascending keys within the bounds. Other elements are discarded,
+    and a new piece starts after each gap.
     """
     pieces, before, broken = [list[tuple[int, int, int, int]]()], b"", set(found.broken)
     data, spans, _ = found.elements

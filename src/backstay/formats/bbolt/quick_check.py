@@ -22,8 +22,8 @@ def keys_in_order(elements: Elements, lower: bytes, upper: bytes | None) -> bool
 
 
 def keys_rise(keys: tuple[bytes, ...], lower: bytes, upper: bytes | None) -> bool:
-    """Check whether `keys` have a valid size and are strictly ascending within [`lower`, `upper`). For speed, this
-    avoids a Python loop.
+    """Check whether `keys` are strictly ascending, lie within [`lower`, `upper`) and do not exceed the maximum key
+    size. For speed, this avoids a Python loop.
     """
     return (
         lower <= keys[0]

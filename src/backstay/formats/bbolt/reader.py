@@ -173,7 +173,9 @@ def _child_holding(children: list[Child], wanted: bytes) -> int:
 
 
 def open_bucket(database: Database, name: bytes, header: bytes) -> Bucket:
-    """Open a bucket from `header`, the value of its leaf element. Raises `FormatError` if the header is too short."""
+    """Open a bucket from `header`, which is the value of the bucket's entry in its parent. Raises `FormatError` if the
+    header is too short.
+    """
     if len(header) < layout.BUCKET_HEADER_SIZE:
         raise FormatError(f"the header of bucket {name!r} is {len(header)} bytes, expected 16", offset=0)
     root, _ = layout.BUCKET_HEADER.unpack_from(header)

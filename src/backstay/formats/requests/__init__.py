@@ -139,7 +139,7 @@ def decode_plain_write(data: bytes) -> tuple[bytes, bytes, int | None] | None:
 
 
 def _is_plain_header(data: bytes, start: int) -> bool:
-    """Check whether the bytes of `data` from `start` onwards are exactly one request header."""
+    """Check whether `data[start:]` is exactly one request header in the common form that `_PLAIN_HEADER` matches."""
     header = _PLAIN_HEADER.fullmatch(data, start)
     if header is None or len(data) != start + 3 + data[start + 2]:
         return False

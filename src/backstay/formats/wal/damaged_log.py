@@ -51,8 +51,8 @@ class LogRemains:
         """Descriptions of the corrupt parts of the WAL that were skipped."""
         self.first_index = 1
         self._places = array("Q")
-        """The location of each entry from `first_index` onwards: its packed segment number and frame offset plus one,
-        or 0 if the entry is lost.
+        """The location of each entry from `first_index` onwards, or 0 if the entry is lost. A location packs the
+        segment number and frame offset into one integer, with 1 added so that it is never 0.
         """
         self._founding_changes = 0
         for number, segment in enumerate(self._segments):
@@ -111,7 +111,9 @@ class LogRemains:
             self.damage.append(f"{self._segments[segment].name}, offset {offset}: {problem.what}")
 
     def _take_entry(self, entry: LogEntry, offset: int) -> None:
-        """Add an entry. As in Raft, it replaces any existing entries with the same or a higher index."""
+        """Add an entry. As in Raft, it replaces any existing entries with the same or a higher index. The entry is
+        ignored if its index is below `first_index` or implausibly high.
+        """
         if not self._places:
             self.first_index = entry.index
         position = entry.index - self.first_index
@@ -125,7 +127,12 @@ class LogRemains:
 
 
 def _records(segment: Segment, damage: list[str]) -> Iterator[tuple[int, WalRecord]]:
-    """Yield (offset, record) for each record in `segment` whose checksum is valid relative to the previous record."""
+    """Yield (offset, record) for each intact record in `segment`, and append a description of each corrupt part to
+    `damage`.
+
+    A record is intact if its checksum follows from the previous record's checksum. Checksum records are accepted
+    without verification.
+    """
     data, offset, checksum = segment.data, 0, 0
     is_synced = True
     while True:

@@ -189,7 +189,8 @@ def follows_a_restore(founding_changes: int, snapshots: Iterable[SnapshotRecord]
 
 
 def misses_a_sector(frame_body: bytes, offset: int) -> bool:
-    """Check whether any disk sector's share of `frame_body` (record and padding, at file offset `offset`) is all zeros.
+    """Check whether the part of `frame_body` in any one disk sector consists only of zeros. `frame_body` is a record
+    with its padding, and starts at file offset `offset`.
 
     A zeroed sector suggests that a crash tore the record before the sector was written. Otherwise, the corruption has
     another cause.

@@ -8,7 +8,9 @@ from backstay.formats.requests import Message, decode_request
 
 
 def logged_requests(entries: Iterable[LogEntry]) -> Iterator[Message]:
-    """Yield the request in each entry. Entries that cannot be decoded are skipped, because replaying them reports the error."""
+    """Yield the requests in `entries`, skipping configuration changes, empty entries and unknown request types. Entries
+    that cannot be decoded are also skipped, because replaying them reports the error.
+    """
     for entry in entries:
         if entry.kind is not EntryType.NORMAL or not entry.data:
             continue

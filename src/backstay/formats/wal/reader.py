@@ -93,8 +93,8 @@ class Log:
 
 
 class UnusableRecord(Exception):
-    """An invalid record that makes the rest of a WAL segment unusable. `torn` is true if a crash could have caused it
-    at the end of the last segment.
+    """Raised for an invalid record that makes the rest of a WAL segment unusable. `torn` is true if the record could be
+    an incomplete write, which a crash can leave at the end of the last segment.
     """
 
     def __init__(self, reason: str, *, torn: bool) -> None:

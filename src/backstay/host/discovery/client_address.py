@@ -26,10 +26,11 @@ unreachable DNS server each time.
 
 
 def with_working_address(etcd: Installation, root: Path) -> Installation:
-    """Return `etcd` with a working address first in `client_urls`.
+    """Return `etcd` with a working address first in `client_urls`. The order changes only if etcd listens on all of the
+    host's interfaces.
 
-    An etcd that listens on all interfaces is tried at its advertised addresses first. Those may not resolve on this host, or may
-    belong to a NAT gateway, so the loopback address is the fallback.
+    The advertised addresses are tried first. They may not resolve on this host, or may belong to a NAT gateway, so the
+    loopback address is the fallback.
     """
     listening = urls_of(etcd.flags, "listen-client-urls")
     if etcd.data_dir is None or not etcd.uses_host_network or is_loopback(host_of(etcd.endpoint)):

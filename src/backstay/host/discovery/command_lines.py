@@ -78,7 +78,9 @@ def without_redirections(script: str) -> str:
 
 
 def output_of(script: str) -> str:
-    """Return the file to which a shell script redirects its output, or an empty string if there is none."""
+    """Return the file to which a shell script redirects its output, or an empty string if there is none. Relative paths
+    and paths under `/dev` are ignored.
+    """
     named = (found[1] for found in _REDIRECTION.finditer(script) if found[1] and ">" in found[0])
     return next((path for path in named if path.startswith("/") and not path.startswith("/dev/")), "")
 

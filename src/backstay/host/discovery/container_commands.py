@@ -21,7 +21,9 @@ _IMAGE = re.compile(r"etcd(?:[:@].*)?")
 
 
 def container_of(words: Sequence[str]) -> Container | None:
-    """Parse the container in which a command line runs etcd. Return None if the command does not run an etcd container."""
+    """Parse a `docker run` or `podman run` command line into a `Container`. Return None if the command does not run an
+    etcd image.
+    """
     runner = next((name for word in words if (name := posixpath.basename(word)) in _VOLUMES), "")
     if not runner or "run" not in words:
         return None

@@ -1,5 +1,5 @@
-"""Chooses the client certificate and key for a discovered etcd, and reports why the current user cannot read them, if
-applicable.
+"""Chooses the client certificate and key for a discovered etcd. If the current user cannot read them, it also reports
+the reason.
 
 Used by the discovery modules. Certificates are not parsed here, so an invalid certificate is only detected when
 connecting.
@@ -33,7 +33,8 @@ def pairs_near(certificate: str, key: str) -> list[Pair]:
     """Return the client certificate and key pairs to try for a server that uses `certificate`, in order of preference.
 
     kubeadm creates two client certificates near the server certificate, and k3s and RKE2 create one. The server
-    certificate itself is also tried, because kubeadm and most guides issue it for client authentication too.
+    certificate is tried next, because kubeadm and most guides issue it for client authentication too. The peer
+    certificate is tried last.
     """
     folder = posixpath.dirname(certificate)
     above = posixpath.dirname(folder)

@@ -37,7 +37,8 @@ def own_address(files: HostFiles) -> str:
 
 
 def first_address(files: HostFiles, skipped: tuple[str, ...]) -> str:
-    """Return the first primary IPv4 address on an interface whose name does not start with a prefix in `skipped`.
+    """Return the first primary IPv4 address that is not a loopback address, or an empty string if there is none.
+    Interfaces whose names start with a prefix in `skipped` are ignored.
 
     Only the kernel can distinguish primary addresses from secondary ones such as virtual IPs. Under an alternative
     root, the routing tables are used instead.
@@ -65,7 +66,9 @@ def _routes(files: HostFiles) -> list[list[str]]:
 
 
 def _address_in(rows: list[list[str]], files: HostFiles) -> str:
-    """Return the first local address that belongs to the network of one of these routes, in route order."""
+    """Return the first non-loopback address of this host that is in the network of one of these routes. The routes are
+    tried in order.
+    """
     addresses = [address for address in map(IPv4Address, local_addresses(files)) if not address.is_loopback]
     return next((str(address) for network in _networks(rows) for address in addresses if address in network), "")
 

@@ -36,8 +36,8 @@ _OF_CLUSTER_NODES = {"io.x-k8s.kind.role": "control-plane", "created_by.minikube
 
 
 class ProgramContainer(NamedTuple):
-    """A Docker container that runs a Kubernetes component. `path` is its configuration file, and `stop_problem`
-    explains why stopping it would remove it, if applicable.
+    """A Docker container that runs a Kubernetes component. `path` is its configuration file. If stopping the container
+    would remove it, `stop_problem` explains why.
     """
 
     path: str
@@ -47,7 +47,9 @@ class ProgramContainer(NamedTuple):
 
 
 def containers_of_etcd(files: HostFiles) -> list[str]:
-    """Return the paths of the configuration files of the containers that run etcd."""
+    """Return the paths of the configuration files of the containers that run etcd, excluding etcd proxies and
+    containers created by the kubelet.
+    """
     return [path for path in _settings_files(files) if _runs_etcd(files, path)]
 
 
@@ -275,8 +277,8 @@ def _compose_file(files: HostFiles, labels: Mapping[str, object]) -> str | None:
 
 
 def seen_from_host(etcd: Installation, ports: Mapping[str, object], networks: Mapping[str, object]) -> Installation:
-    """Return `etcd` with client URLs that work from the host: published ports first, then the container's current IP
-    addresses, then its name in `CONTAINER_DOMAIN`.
+    """Return `etcd` with client URLs that work from the host. The published ports come first, followed by the
+    container's current IP addresses and its name in `CONTAINER_DOMAIN`.
 
     The addresses in etcd's flags are valid only inside the container's network. On the host, 127.0.0.1:2379 may be a
     different etcd.

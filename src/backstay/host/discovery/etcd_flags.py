@@ -105,7 +105,7 @@ def strays(words: Sequence[str]) -> tuple[str, ...]:
 
 
 def of_variables(variables: Mapping[str, str]) -> dict[str, str]:
-    """Convert `ETCD_*` environment variables to the corresponding flags."""
+    """Convert `ETCD_*` environment variables to the corresponding flags. Empty variables are ignored."""
     return {
         name.removeprefix(VARIABLE_PREFIX).lower().replace("_", "-"): value
         for name, value in variables.items()

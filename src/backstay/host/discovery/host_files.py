@@ -1,4 +1,4 @@
-"""Provides access to a host's files under a root directory. All file access during discovery goes through this module.
+"""Provides access to a host's files under a root directory. Discovery uses this module to locate and read host files.
 
 The root is `/`, the host's mount point inside a container, or a test directory. Paths come from untrusted files, so
 they are normalised to prevent `..` from escaping the root.

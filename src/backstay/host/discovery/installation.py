@@ -52,13 +52,14 @@ class Installation:
         set_twice          the flags given both on the command line and as environment variables
         strays             arguments that are neither flags nor flag values
         settings_problem   why the --config-file cannot be read
-        data_dir           the data directory, or None if etcd runs on another host
-        told_in            the file that specifies the data directory, or None if no file contains the literal path
+        data_dir           the data directory, or None if it is unknown or etcd runs on another host
+        configured_in      the file that specifies the data directory, or None if no file contains the literal path
 
     How it runs:
 
         image, version     empty if unknown
-        user, group        the name or ID set by the unit or manifest, otherwise empty
+        user, group        the name or ID that etcd runs as, or empty if it is not specified
+        output             the log file, if any
         container          the container name, if Docker runs it without a unit
         start_problem      why Docker could not start the container
         stop_problem       why stopping the container would remove it or its volume
@@ -72,8 +73,8 @@ class Installation:
         liveness_url       the URL of the static pod's liveness probe
         is_enabled         whether systemd starts the unit at boot
 
-    The following are set only for a unit: `program`, `working_directory`, `open_files` (LimitNOFILE=), `service_type`
-    (Type=) and `output` (the log file, if any).
+    The following are set only for a unit: `program`, `working_directory`, `open_files` (LimitNOFILE=) and
+    `service_type` (Type=).
 
     `problem` explains why the current user cannot read one of the files in `credentials`.
     """
@@ -252,8 +253,8 @@ class EtcdHost:
         )
 
     def directories_of_others(self, etcd: Installation | None) -> frozenset[Path]:
-        """Return the data directories of the other etcd instances that this host starts. `etcd` must not use them even
-        while those instances are down.
+        """Return the data directories of the other etcd instances that are configured to run on this host. `etcd` must
+        not use these directories, even while those instances are down.
         """
         others = self.others_than(etcd) if etcd is not None else ()
         return self.neighbours.union(

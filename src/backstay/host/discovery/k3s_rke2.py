@@ -62,7 +62,9 @@ class Server(NamedTuple):
 
     @property
     def joins(self) -> str:
-        """The address of the server that this server joins if its disk is empty, or an empty string if it starts a new cluster."""
+        """The address of the existing server to join when this server starts without data, or an empty string if it
+        starts a new cluster.
+        """
         return next((url for name in ("server", "s", "url") if (url := self.settings.get(name))), "")
 
     @property

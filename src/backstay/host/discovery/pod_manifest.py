@@ -65,7 +65,9 @@ class Container:
         return None
 
     def inside(self, host_path: str) -> str | None:
-        """Translate a host path to a container path. Return None if the file is not mounted in the container."""
+        """Translate a host path to a container path. Return None if the file is not mounted in the container. If the
+        container has no host mounts, the path is returned unchanged.
+        """
         if not self.sees_host:
             return host_path
         relative = ((inside, posixpath.relpath(host_path, outside)) for inside, outside in self.mounts if outside)
@@ -88,7 +90,8 @@ class Pod:
     containers: Sequence[Container]
 
     def container_of(self, program: str) -> Container:
-        """Return the container named `program` or, failing that, the first container that runs it.
+        """Return the first container whose name or binary is `program`. If there is none, return the first container
+        that starts `program` in another way, such as through a shell.
 
         Raises `ValueError` if there is no such container.
         """
@@ -100,7 +103,9 @@ class Pod:
 
     @property
     def programs(self) -> frozenset[str]:
-        """The names of the containers and of the binaries that they run, including those started through a shell."""
+        """The names of the containers and of the binaries that they run, excluding etcd proxies. Control-plane
+        components that are started through a shell are also included.
+        """
         containers = (container for container in self.containers if not is_proxy(container.words))
         names = {name for container in containers for name in (container.name, container.program) if name}
         return frozenset(names.union(name for name in CONTROL_PLANE if any(map(_starts(name), self.containers))))

@@ -37,8 +37,8 @@ lazy from backstay.host.discovery.client_address import with_working_address
 lazy from backstay.host.discovery.manual_start import FilesOfManualHost
 
 ETCD_MANIFESTS = ("etcd.yaml", "etcd.yml", "etcd.json", "etcd.manifest", "etcd-pod.yaml")
-"""The standard file names of etcd's manifest, from kubeadm's to OpenShift's. A file with one of these names is reported
-if it cannot be parsed.
+"""The standard file names of etcd's manifest, with kubeadm's name first and OpenShift's last. A file with one of these
+names is reported if it cannot be parsed.
 """
 API_SERVER_MANIFEST = "kube-apiserver.yaml"
 
@@ -215,8 +215,8 @@ def _without_repetitions(found: list[Installation]) -> list[Installation]:
 
 
 def _is_wrong_guess(installation: Installation, found: Sequence[Installation]) -> bool:
-    """Check whether this installation was inferred only from kubeadm certificates that actually belong to an etcd run
-    by a unit or container.
+    """Check whether this installation was wrongly inferred from kubeadm's certificates. That is the case if an etcd run
+    by a systemd unit or container uses the same CA certificate or data directory.
     """
     if installation.kind is not InstallationKind.KUBEADM_FILES:
         return False

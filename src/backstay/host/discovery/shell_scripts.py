@@ -32,8 +32,8 @@ _STARTERS = frozenset({"start-stop-daemon", "daemonize"})
 
 
 def unwrapped(files: HostFiles, service: UnitService) -> UnitService:
-    """Return `service` with its wrapper script replaced by the command that the script runs, or unchanged if it does
-    not start a readable script.
+    """Return `service` with its wrapper script replaced by the etcd command in that script. `service` is returned
+    unchanged if it does not run a readable shell script that starts etcd.
     """
     words = service.words
     script = words[0] if words else ""

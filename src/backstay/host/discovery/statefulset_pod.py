@@ -1,5 +1,5 @@
-"""Discovers the etcd of a StatefulSet pod from inside a backstay pod that mounts the same volumes. The session must
-write `FILE` first.
+"""Discovers the etcd of a StatefulSet pod from inside a backstay pod that mounts the same volumes. The etcd pod's
+settings must already have been written to `FILE`.
 """
 
 import json
@@ -46,8 +46,8 @@ def read_pod(files: HostFiles) -> Installation:
 
 
 def _with_certified_name(etcd: Installation, endpoint: Endpoint) -> Installation:
-    """Return `etcd` at `endpoint`, using a name that its certificate is valid for. The certificate may cover only the
-    advertised name and not the pod's name.
+    """Return `etcd` with `endpoint` as its client URL, adjusted so that TLS verification succeeds. The certificate may
+    be valid only for the advertised name and not for the pod's name.
     """
     at_pod = replace(etcd, client_urls=(str(endpoint),))
     if not endpoint.is_tls:
@@ -63,8 +63,10 @@ def _with_certified_name(etcd: Installation, endpoint: Endpoint) -> Installation
 
 
 def _own_endpoint(etcd: Installation, address: str) -> Endpoint:
-    """Return an endpoint that reaches this specific pod. It uses the peer URL's host, because the advertised client URL
-    is often a Service that routes to any member.
+    """Return an endpoint that reaches this specific pod.
+
+    The advertised client URL is often a Service that routes to any member, so the host of the peer URL is used instead.
+    If that host is missing or is a loopback or wildcard address, `address` is used.
     """
     peer = urlsplit(etcd.flags.get("initial-advertise-peer-urls", "").partition(",")[0]).hostname or ""
     host = address if peer in (*etcd_flags.LOOPBACK, *etcd_flags.EVERYWHERE) else peer

@@ -75,8 +75,8 @@ def _unmounted(outside: Mapping[str, str | None], container: Container, files: H
 
 
 def read_api_server(files: HostFiles, host_path: str) -> Installation:
-    """Read the etcd that an API server uses from its static pod manifest. Raises `OSError`, or `ValueError` if the
-    manifest is invalid.
+    """Read an API server's static pod manifest and return the etcd that it connects to. Raises `OSError`, or
+    `ValueError` if the manifest is invalid.
     """
     container = read_pod(files.read_bytes(host_path)).container_of("kube-apiserver")
     return describe_api_server(files, host_path, container.arguments_of("kube-apiserver") or (), container.on_host)
@@ -85,7 +85,9 @@ def read_api_server(files: HostFiles, host_path: str) -> Installation:
 def describe_api_server(
     files: HostFiles, host_path: str, words: Sequence[str], on_host: Callable[[str], str | None] = lambda path: path
 ) -> Installation:
-    """Return the etcd that an API server with the arguments `words` uses. Raises `ValueError` if `--etcd-servers` is not set."""
+    """Return the etcd that an API server connects to, given its arguments in `words`. Raises `ValueError` if
+    `--etcd-servers` is not set.
+    """
     settings = etcd_flags.of_words(words)
     servers = tuple(url for part in settings.get("etcd-servers", "").split(",") if (url := part.strip()))
     if not servers:

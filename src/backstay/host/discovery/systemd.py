@@ -47,7 +47,9 @@ _ROOT = "/"
 
 
 def units_of_etcd(files: HostFiles) -> list[str]:
-    """Return the unit files that run etcd: `etcd.service`, even if it is invalid, and any other unit that is known to run etcd."""
+    """Return the unit files that run etcd: `etcd.service`, even if it is invalid, and any other unit that is known to
+    run etcd. Units that run an etcd proxy are excluded. If there is no unit, return etcd's init script if it exists.
+    """
     found = [path] if (path := systemd_unit.find_unit(files, UNIT)) is not None else []
     for name in [*systemd_unit.unit_names(files, "*etcd*.service"), _STORE_UNIT, k0s_snap.K0S_UNIT]:
         if name != UNIT and (path := systemd_unit.find_unit(files, name)) is not None and _runs_etcd(files, path):
@@ -102,8 +104,8 @@ def read_unit(files: HostFiles, host_path: str) -> Installation:
 
 
 def read_settings(files: HostFiles, host_path: str) -> Installation:
-    """Read the etcd installation from a configuration file that has no systemd unit. Raises `OSError`, or `ValueError`
-    if the file is invalid.
+    """Read the etcd installation from a configuration file, for use when no systemd unit was found. Raises `OSError`,
+    or `ValueError` if the file is invalid.
     """
     variables = systemd_syntax.variables(files.read_bytes(host_path))
     settings = etcd_flags.of_variables(variables) or (
@@ -122,7 +124,9 @@ def read_k0s(files: HostFiles, controller: K0sController, settings: Mapping[str,
 
 
 def read_api_server_unit(files: HostFiles, host_path: str) -> Installation:
-    """Read the etcd that an API server uses from its systemd unit. Raises `OSError`, or `ValueError` if the unit is invalid."""
+    """Read an API server's systemd unit and return the etcd that it connects to. Raises `OSError`, or `ValueError` if
+    the unit is invalid.
+    """
     service = systemd_unit.read_service(files, host_path)
     found = describe_api_server(files, host_path, service.arguments_of("kube-apiserver") or ())
     return replace(found, sources=tuple(map(files.path, service.files)))

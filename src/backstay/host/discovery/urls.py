@@ -73,8 +73,8 @@ def with_host(urls: str, old: str, new: str) -> str:
 
 
 def own_address(flags: Mapping[str, str], addresses: frozenset[str]) -> str:
-    """Return the local IPv4 address that appears in etcd's settings or, failing that, the host's only IPv4 address.
-    Return an empty string if this is ambiguous.
+    """Return this host's IPv4 address, ignoring loopback addresses. If the host has several, use the one that appears
+    in etcd's settings. Return an empty string if there is no unambiguous choice.
     """
     candidates = [address for address in addresses if ":" not in address and not is_loopback(address)]
     named = [address for address in candidates if any(f"//{address}:" in value for value in flags.values())]
@@ -82,8 +82,8 @@ def own_address(flags: Mapping[str, str], addresses: frozenset[str]) -> str:
 
 
 def absent_addresses(flags: Mapping[str, str], addresses: frozenset[str]) -> list[tuple[str, str]]:
-    """Return (flag, address) for each listen address that is not in the host's `addresses`. The result is empty if the
-    host's addresses are unknown.
+    """Return (flag, address) for each IP address that etcd is configured to listen on but that is not in the host's
+    `addresses`. Loopback and wildcard addresses are ignored. The result is empty if the host's addresses are unknown.
     """
     hosts = ((name, host) for name, host, _ in listening(flags) if is_address(host) and addresses)
     present = {*addresses, *EVERYWHERE}

@@ -21,7 +21,9 @@ from backstay.runtime import file_status
 
 @dataclass(frozen=True, kw_only=True)
 class ContainerMember(HostMember):
-    """A member that runs in a Docker container. Methods that call Docker raise `HostRefused` if the command fails."""
+    """A member that runs in a Docker container. The methods that stop, start or restart it raise `HostRefused` if the
+    Docker command fails.
+    """
 
     name: str
 

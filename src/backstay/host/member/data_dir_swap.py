@@ -149,7 +149,9 @@ def _is_restored_in_place(rename: DirectoryExchange) -> bool:
 
 
 def _move(source: Path, target: Path, disk: Disk) -> None:
-    """Rename `source` to `target`. Missing parent directories are created with the same owner as the parent of `source`."""
+    """Rename `source` to `target`, creating any missing parent directories. If backstay runs as root, the new
+    directories get the same owner as the parent of `source`.
+    """
     for parent in reversed(target.parents):
         if not file_status.exists(parent):
             with translated(parent):

@@ -112,7 +112,7 @@ class Members:
         )
 
     def unmanaged(self, data_directories: tuple[str, ...]) -> UnmanagedMember:
-        """Return a member for an etcd for which only the data directory is known."""
+        """Return a member that backstay can only inspect, because nothing but its data directory is known."""
         return UnmanagedMember(host=self._host, disk=self._disk, clock=self._clock, data_directories=data_directories)
 
     def _manual(self, data_directories: tuple[str, ...]) -> ManualMember:
@@ -149,8 +149,8 @@ def read_log_in_time(host: Host, etcd: Installation) -> Log | None:
 
 
 def last_error(host: Host, data_directory: Path, since: datetime) -> str:
-    """Return the last error that the etcd using `data_directory` logged after `since`, or an empty string if there is
-    no error or no log.
+    """Return the last error that etcd logged since `since`, falling back to a warning as in `Log.error_since`.
+    `data_directory` identifies the etcd. Return an empty string if there is no such message or no log.
     """
     found = discover(host.root, data_dir=data_directory)
     if found.chosen is None or not found.is_selected:
@@ -162,8 +162,11 @@ def last_error(host: Host, data_directory: Path, since: datetime) -> str:
 def find_components(
     host: Host, discovery: EtcdHost, etcd: Installation, *, with_kubernetes: bool = True
 ) -> tuple[Component, ...]:
-    """Return the components to stop on this host, in `STOP_ORDER`: etcd and, if `with_kubernetes` is set, the other
-    control-plane components.
+    """Return the components to stop on this host, in `STOP_ORDER`. These are etcd and, if `with_kubernetes` is set, the
+    other control-plane components.
+
+    `with_kubernetes` is ignored in two cases: a k0s unit always includes the API server, and a manually started etcd is
+    always returned alone.
     """
     if etcd.unit == K0S_UNIT:
         return _components_of_k0s(host, etcd)

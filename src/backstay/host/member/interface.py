@@ -79,8 +79,8 @@ class HostMember(ABC):
     # Inspection
 
     def owns(self, process: Process) -> Maybe[bool]:
-        """Check whether `process` belongs to this member, because it runs in the member's pod or unit or uses the
-        member's data directory.
+        """Check whether `process` belongs to this member. It does if it runs the member's binary and either is part of
+        the member's pod or unit or, in the case of etcd, uses the member's data directory.
         """
         if not process.runs(self.program):
             return False

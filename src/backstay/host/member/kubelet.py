@@ -145,8 +145,8 @@ def expired_certificate(files: HostFiles, now: datetime) -> ClientCertificate | 
 
 
 def certificate_obstacles(host: Host, now: datetime) -> tuple[Obstacle, ...]:
-    """Return an obstacle if the kubelet's certificate has expired. A kubelet that is still running with an expired
-    certificate exits within minutes.
+    """Return an obstacle if the kubelet's certificate has expired and the kubelet cannot renew it. A kubelet that is
+    still running with an expired certificate exits within minutes.
     """
     expired = expired_certificate(HostFiles(host.root), now)
     if expired is None:
@@ -161,9 +161,10 @@ def certificate_obstacles(host: Host, now: datetime) -> tuple[Obstacle, ...]:
 
 
 def runtime_obstacles(state: ImageState) -> Iterator[Obstacle]:
-    """Yield obstacles for a container runtime that is down or out of disk space, and for missing images.
+    """Yield an obstacle if the container runtime is down or its disk is full or read-only, and one for each missing
+    image.
 
-    Missing images count because there is no way to know whether the kubelet could pull them.
+    A missing image is an obstacle because there is no way to know whether the kubelet could pull it.
     """
     if state.answers is False:
         yield Obstacle(

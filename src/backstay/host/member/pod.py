@@ -33,8 +33,8 @@ class PodMember(HostMember):
         return not hold_file.is_held(self._directory) or is_locked(self._directory / "member/snap/db")
 
     def start_obstacles(self) -> Maybe[tuple[Obstacle, ...]]:
-        """Report no obstacles, because backstay's own pod has already started on the same node with the same image,
-        volumes and Secrets.
+        """Report no obstacles. The etcd pod should be able to start, because backstay's own pod has already started on
+        the same node with the same image, volumes and Secrets.
         """
         return ()
 

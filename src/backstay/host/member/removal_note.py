@@ -1,9 +1,9 @@
-"""Handles the file in which the preStop hook of Bitnami's etcd chart (up to version 10) records that it has removed its
-member.
+"""Handles the member removal file of Bitnami's etcd chart (up to version 10). The chart's preStop hook writes this file
+after removing its member from the cluster.
 
 The file is stored next to the data directory. If the startup script finds it and the cluster is healthy, the script
-deletes the data, even if it belongs to a newer member. While a pod is stopped, the file is therefore kept inside the
-data directory that it describes, so that it moves aside with the old data and is restored by a rollback.
+deletes the data, even if the data belongs to a newer member. While a pod is stopped, backstay therefore keeps the file
+inside the data directory. It is then moved aside with the old data, and a rollback brings it back.
 """
 
 from pathlib import Path

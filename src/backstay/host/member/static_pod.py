@@ -75,7 +75,9 @@ class StaticPodMember(HostMember):
         return (*of_kubelet, *runtime_obstacles(check_images(self.host, [manifest])))
 
     def stop(self) -> None:
-        """Stop the pod by moving its manifest aside. Raises `ManifestLost` if the manifest is missing or there are two of them."""
+        """Stop the pod by moving its manifest aside. Raises `ManifestLost` if the manifest exists in neither location,
+        or in both.
+        """
         parked = self._parked_manifest
         if not file_status.exists(parked.parent):
             with translated(parked.parent):
@@ -97,8 +99,8 @@ class StaticPodMember(HostMember):
         return self._terminate_old_pod(self.processes())
 
     def start(self) -> None:
-        """Start the pod by moving its manifest back. Raises `ManifestLost` if the manifest is missing or there are two
-        different ones.
+        """Start the pod by moving its manifest back. Raises `ManifestLost` if the manifest is missing, or if someone
+        has put a different one in its place.
         """
         parked = self._parked_manifest
         if not file_status.exists(parked):
@@ -221,7 +223,7 @@ class StaticPodMember(HostMember):
 
     def _start_without_probes(self) -> bool:
         """Start the pod from a copy of its manifest without probes. Return False without making changes if the manifest
-        has no probes.
+        that was moved aside is missing or has no probes.
         """
         if is_without_probes(self.manifest):
             return True

@@ -40,7 +40,7 @@ _USUAL_LOGS = {InstallationKind.K3S: "/var/log/k3s.log", InstallationKind.SYSTEM
 class UnitMember(HostMember):
     """An etcd member that runs as a systemd unit.
 
-    Methods that call systemd raise `HostRefused` if the call fails or systemd is not running.
+    `stop`, `start` and `hold` raise `HostRefused` if systemd is not running or the call to systemd fails.
     """
 
     unit: str

@@ -1,3 +1,3 @@
-"""The steps that `backup`, `archive` and `run` perform before and after a backup: saving data first, then checking and
-cleaning up.
+"""The steps that `backup`, `archive` and `run` perform around a backup. They save what must be preserved beforehand,
+and run checks and clean up afterwards.
 """

@@ -63,7 +63,8 @@ def choose_event(statuses: Sequence[ClusterStatus], at: datetime | None) -> tupl
 def note_for_other_places(status: ClusterStatus, event: Event) -> Acceptance | None:
     """Return the acknowledgement of `event` to pass on to other destinations.
 
-    Return None if an earlier event is still open and there are no key counts to distinguish the two events.
+    Return None if the acknowledgement would be ambiguous, because `status` also lists an earlier event and there are no
+    key counts to distinguish the two.
     """
     is_ambiguous = not event.backup.is_deletion and any(one.backup.since < event.backup.since for one in status.events)
     return None if is_ambiguous else acceptance_of(status.cluster, event.backup)
@@ -72,7 +73,7 @@ def note_for_other_places(status: ClusterStatus, event: Event) -> Acceptance | N
 def remember_on_host(access: Access, cluster: str, note: Acceptance) -> None:
     """Save a data loss acknowledgement on this host.
 
-    Errors are ignored because, at worst, a destination that was unreachable will need to be acknowledged again.
+    Errors are ignored. At worst, the operator must acknowledge the loss again for a destination that was unreachable.
     """
     file, disk = _notes_file(access, cluster), LocalDisk()
     with suppress(OSError, errors.BackstayError):
@@ -101,8 +102,8 @@ def give_up(
     note: Acceptance | None = None,
     keys: Sequence[SigningKey] = (),
 ) -> None:
-    """Allow the last backup before a data loss to expire in one destination. Raises `SigningKeyInvalid` or a storage
-    error.
+    """Stop protecting the last backup taken before a data loss, so that it can expire in one destination. Raises
+    `SigningKeyInvalid` or a storage error.
 
     In a repository, the acknowledgement `note` is also stored so that other hosts see it. `keys` are fallback signing
     keys, used if the state directory does not contain one.

@@ -162,8 +162,8 @@ class AllCopies:
         hold = Hold(os.urandom(8).hex(), SystemClock().now(), reason, until, ())
 
         def add(place: Place, copies: list[BackupCopy]) -> tuple[Hold, Sequence[Finding]]:
-            """Reuse an identical hold, so that rerunning the command for a previously unreachable destination does not
-            add duplicate holds to the others.
+            """Add the hold unless an identical one exists. This avoids duplicates when the command is rerun because one
+            destination was unreachable. The check is skipped if the user specified a destination.
             """
             existing = () if self._location else place.holds()
             wanted = (copies[0].id,), reason, until, None

@@ -56,8 +56,8 @@ def scan_for_deletions(watch: DeletionWatch, cluster: Cluster, state: Path, conn
 
 
 def note_deletions(cluster: Cluster, state: Path, connect: Connect) -> None:
-    """Check for deletions before a manual backup, because afterwards this host no longer knows which etcd keys the
-    previous backup contained.
+    """Check for deletions before a manual backup. This cannot wait, because after the new backup this host no longer
+    knows which etcd keys the previous one contained.
     """
     if not cluster.notice_deletions:
         return

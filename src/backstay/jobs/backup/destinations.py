@@ -69,7 +69,9 @@ class Wiring:
     documents: dict[str, Documents] = field(default_factory=dict)
     """The documents read during this run, cached by repository location. The next run reads and verifies them again."""
     reads_only_new: bool = False
-    """Set by `status` and passed to `opened_repository`."""
+    """Whether to read a remote repository's unchanged documents from a local cache. `status` sets this; see
+    `opened_repository`.
+    """
     config: str = ""
 
     @classmethod

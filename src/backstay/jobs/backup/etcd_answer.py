@@ -1,4 +1,6 @@
-"""Checks, on every scheduled run, whether etcd is available from this host and, if not, whether any member is healthy."""
+"""Checks whether etcd is available from this host and, if not, whether any member is healthy. Every scheduled run
+performs this check.
+"""
 
 import logging
 from collections.abc import Callable, Sequence

@@ -39,8 +39,8 @@ from backstay.telemetry import Progress, Reporter, SilentReporter
 def inherit_backups(
     location: str, access: Access, kit: KitFile, clock: Clock, reporter: Reporter, progress: Progress
 ) -> tuple[str, ...]:
-    """Record the newest backup on this host, and allow earlier backups to expire if no history break follows them.
-    Return the IDs of those earlier backups.
+    """Add the repository's newest backup to this host's local state. Then allow earlier backups to expire if no history
+    break follows them, and return their IDs.
 
     A failure only produces a warning, because the host has already been admitted.
     """
@@ -64,8 +64,11 @@ def inherit_backups(
 
 
 def _remember_newest(repository: Repository, access: Access, progress: Progress) -> None:
-    """Record the newest backup of each configured cluster, or of the repository's only cluster, unless this host has
-    already recorded one.
+    """Add each cluster's newest backup to this host's local state, unless the host has already recorded a backup of
+    that cluster.
+
+    If backstay.toml lists clusters for this repository, only those are considered. If it lists none and this host does
+    not run etcd, the repository must contain only one cluster.
     """
     named = access.named
     clusters = named.configuration.clusters_of(named.entry.name) if named is not None else ()
@@ -96,11 +99,11 @@ def _remember_newest(repository: Repository, access: Access, progress: Progress)
 def release_continued(
     repository: Repository, access: Access, key: SigningKey, clock: Clock, progress: Progress
 ) -> tuple[str, ...]:
-    """Compare each backup that has not been checked for a history break with the next and the newest backup, and allow
-    it to expire if there is no break.
+    """Release the backups that were never checked for a history break, so that they can expire, and return their IDs.
 
-    Return the IDs of the released backups. Backups that are unreadable or already held because of a history break are
-    left unchanged. Storage errors are propagated.
+    Each one is compared with the cluster's next backup and its newest backup, and is released if either comparison
+    finds no break. Backups that are unreadable or already held because of a history break are left unchanged. Storage
+    errors are propagated.
     """
     catalogue = read_catalogue(repository).require_intact()
     held = {point for hold in open_breaks(repository) for point in hold.points}

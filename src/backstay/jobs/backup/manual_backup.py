@@ -41,7 +41,7 @@ lazy from backstay.resolve.buckets import local_snapshot
 lazy from backstay.resolve.login import configured_connection
 
 _NEW_STATE = 3
-"""The number of backups during which a host's local state is considered new."""
+"""A host's local state is considered new until the host has taken more than this many backups."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -185,8 +185,8 @@ class ManualBackup:
 
 
 def scheduled_cluster(request: BackupRequest, access: Access) -> Cluster | None:
-    """Return the configured cluster if `request`, which does not specify a repository, describes the same backup as a
-    scheduled run. Otherwise, return None.
+    """Return the configured cluster if `request` describes the same backup that a scheduled run would take, or None
+    otherwise. The request must not specify a repository.
     """
     clusters = load(access.configuration_file()).clusters
     only = next(iter(clusters)) if len(clusters) == 1 else ""

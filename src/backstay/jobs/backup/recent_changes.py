@@ -113,8 +113,8 @@ def _save_history(
 
     @cache
     def connect() -> ConnectionOptions:
-        """Return options for an endpoint listed in backstay.toml, because a different etcd may advertise the same
-        address and have the same ID.
+        """Return connection options for an endpoint listed in backstay.toml. The user's endpoint is not used otherwise,
+        because it could belong to a different etcd that advertises the same address and has the same ID.
         """
         if share_an_endpoint(map(str, options.endpoints), cluster.endpoints):
             return options

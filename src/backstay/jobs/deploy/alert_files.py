@@ -56,8 +56,8 @@ def plan_alert_files(settings: Iterable[str], directory: Path) -> AlertFiles:
 
 
 def with_known_values(settings: Iterable[str], values: Mapping[str, str]) -> list[str]:
-    """Replace each file reference with the alert receiver given for its path in `values`, unless the file already
-    contains that receiver.
+    """Replace file references in `settings` with the alert receivers in `values`, which is keyed by path. A reference
+    is kept if `values` has no entry for it or the file already contains that receiver.
     """
     result = []
     for setting in settings:

@@ -55,7 +55,9 @@ class CredentialRequest:
 
 
 class CredentialPlan(NamedTuple):
-    """The new contents of the credentials file, and the supplied environment variables that conflict with it or are ignored."""
+    """The new contents of the credentials file. `conflicts` lists the supplied environment variables that conflict with
+    the saved values, and `ignored` lists those that are not saved.
+    """
 
     variables: dict[str, str]
     conflicts: tuple[str, ...] = ()
@@ -183,8 +185,8 @@ def _is_irrelevant(
     given: Mapping[str, str],
     request: CredentialRequest,
 ) -> bool:
-    """Check whether a generic credential is redundant because it is already saved for a repository or every repository
-    was given its own.
+    """Check whether a generic credential is redundant. This is the case if it is already saved for one of the
+    repositories, or if every repository was given its own credential and no key management service needs it.
     """
     names = [storage.name for storage in request.storages if storage.scheme == scheme]
     has_own = [has_login(scheme, own_variables(given, name)) for name in names]

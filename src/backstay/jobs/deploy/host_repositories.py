@@ -114,7 +114,9 @@ class HostRepositories:
                     _delete_if_allowed(store, marker)
         except errors.StorageAbsent:
             if name in self._remembered:
-                raise  # For a new repository, the directory is created later.
+                # A missing directory is only an error for a known repository. For a new one, the directory is created
+                # later.
+                raise
         except errors.StorageDenied as problem:
             raise problem.restated(
                 f"the new credentials for {name} were not saved because they do not give this host read and write access",
@@ -268,7 +270,8 @@ class HostRepositories:
     def _forwarding(self, name: str, repository: Repository) -> str:
         """Describe the repository's forwarding note, or return "" if none applies.
 
-        An unverified note only blocks a move to this location, because anyone with write access can forge a note.
+        Anyone with write access can forge a note, so an unverified note is ignored unless this host is about to switch
+        to this location.
         """
         note = read_forwarding(repository)
         if note is None or (note.time is None and not self._has_moved(name)):

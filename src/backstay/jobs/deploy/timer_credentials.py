@@ -33,11 +33,11 @@ def access_to_new_location(access: Access, configuration: Configuration, cluster
 
 
 class TimerCredentials:
-    """The environment variables of this command that scheduled backups of `cluster` need. `configuration` is the new
-    content of `config`.
+    """The credentials that this command was given and that scheduled backups of `cluster` also need. `configuration` is
+    the new content of the file `config`.
 
-    On a machine that does not take backups yet, they are saved only if `sets_up` is true, because the machine may be an
-    operator's laptop.
+    A machine that does not take backups yet may be an operator's laptop, so the credentials are saved there only if
+    `sets_up` is true.
     """
 
     def __init__(
@@ -62,8 +62,8 @@ class TimerCredentials:
         return () if self._may_save else tuple(self._given)
 
     def conflict(self) -> errors.BackstayError | None:
-        """Return an error if a repository is accessible with the current or the saved credentials, but would not be
-        after they are merged.
+        """Return an error if merging this shell's credentials with the saved ones would make a repository inaccessible,
+        although one of the two sets works on its own.
         """
         if not self._may_save:
             return None

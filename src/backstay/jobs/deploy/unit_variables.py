@@ -104,7 +104,7 @@ class VariablesFile:
 
     @property
     def is_initial(self) -> bool:
-        """Whether the file was written by `config init` and has not been deployed or edited since."""
+        """Whether the file was created by `config init` or `config add` and has not been deployed or manually edited since."""
         try:
             return self._initial_digest.read_bytes() == self._digest()
         except FileNotFoundError:
@@ -118,8 +118,8 @@ def additions(saved: Mapping[str, str], given: Mapping[str, str]) -> dict[str, s
     """Return the environment variables in `given` that may be added to a file that contains `saved`. This is a pure
     function.
 
-    A region, endpoint, token or proxy only applies to the credentials that it was supplied with. Repository-specific
-    variables always replace the saved values, because they are not set by accident.
+    A region, endpoint, token or proxy is only saved together with the credentials that it belongs to.
+    Repository-specific variables always replace the saved values, because nobody sets them by accident.
     """
     wanted = set(_LOGINS)
     for scheme, credentials in CREDENTIALS.items():

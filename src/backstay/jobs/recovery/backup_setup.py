@@ -60,8 +60,8 @@ def setup_reminders(access: Access, host: Host, *, is_new: bool) -> list[str]:
 
 
 def lacks_all_keys(cluster: Cluster, access: Access) -> bool:
-    """Check whether this host has no signing key for `cluster`, for example because the operator copied the
-    configuration to a new machine.
+    """Check whether `cluster` has repositories but this host has no signing keys at all. This happens, for example,
+    after the operator has copied the configuration to a new machine.
     """
     return bool(_repositories(cluster)) and not _count_keys(access)
 
@@ -72,10 +72,11 @@ def has_all_keys(cluster: Cluster, access: Access) -> bool:
 
 
 def setup_commands(cluster: Cluster, access: Access, *, as_service: bool = True) -> list[Command]:
-    """Return the setup commands: `admit` for existing repositories, `init` for those lost with the old machine, and
-    `deploy systemd` if `as_service` is true.
+    """Return the commands that set up backups on this host: `admit` for existing repositories, then `init` for each
+    repository that was lost with the old machine, and finally `deploy systemd` if `as_service` is true.
 
-    Recovery kits are searched for next to the identity files in `access`. `init` rejects a location that is not empty.
+    The commands use recovery kits found next to the identity files in `access`. `init` rejects a location that is not
+    empty.
     """
     schemes = {entry.location.partition("://")[0] for entry in cluster.repositories}
     variables = sorted(name for scheme in schemes for name in storage_variables(scheme, access.environment))
@@ -108,7 +109,9 @@ def _admissions(kits: Mapping[str, Path], *, are_all: bool) -> list[Command]:
 
 
 def mount_first(cluster: Cluster) -> str:
-    """Return a warning to mount missing repositories instead of recreating them with `init`, or "" if none is missing."""
+    """Return a warning if repository directories are missing, or "" otherwise. The warning advises mounting the
+    original disk or share instead of recreating the repositories with `init`.
+    """
     names = " and ".join(_lost_repositories(cluster))
     return names and f"{names} will be recreated. If the original disk or share still exists, mount it instead"
 

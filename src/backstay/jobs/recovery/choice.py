@@ -1,5 +1,6 @@
-"""Selects the source for a recovery plan from the options of `backstay recover`, for an existing host, a new host or a
-Kubernetes distribution's own restore.
+"""Selects the source for a recovery plan, based on the options of `backstay recover`.
+
+This covers existing hosts, new hosts and restores that are performed by a Kubernetes distribution's own tools.
 """
 
 import contextlib
@@ -104,8 +105,8 @@ class SourceRequest:
     api_servers: Mapping[str, HostKeys] = field(default_factory=dict)
     """The API server encryption keys of other hosts, by host name.
 
-    For the preview of `recover --hosts`, which installs missing keys itself, this covers each host that is not new. For
-    a join, it covers the running hosts.
+    When `recover --hosts` previews a recovery, this contains every host that is not new, because that command installs
+    any missing keys itself. For a join, it contains the hosts that are already running.
     """
 
 
@@ -196,8 +197,9 @@ class SourceChooser(Closing):
         return api_servers
 
     def _stage_for(self, choice: SourceChoice, staged: FilesOfNewHost) -> FilesOfNewHost | None:
-        """Stage the chosen backup's control-plane files if the `staged` files, taken from the newest backup, belong to
-        a later installation.
+        """Stage the control-plane files again, this time from the chosen backup, if the cluster has been reinstalled
+        since that backup. In that case the `staged` files, which come from the newest backup, belong to the wrong
+        installation.
         """
         companions = caught(choice.companions)
         if isinstance(companions, errors.BackstayError) or choice.local.files is not None:
@@ -215,8 +217,8 @@ class SourceChooser(Closing):
         files: HostFiles,
         name: str,
     ) -> RecoverOptions:
-        """Return `options` updated with the differences between the host's PKI keys and the backup's, and with the
-        operator's decision about them.
+        """Compare the host's PKI keys with those in the backup, asking the operator which to use if necessary. Return
+        `options` updated with the differences and the decision.
         """
         now = self._clock.now()
         lockout = options.lockout
@@ -451,7 +453,9 @@ class SourceChooser(Closing):
         )
 
     def saved_files(self) -> Sequence[CompanionFile] | None:
-        """Return the certificates and manifests stored in the backup, or None if the source is not a repository."""
+        """Return the certificates and manifests stored in the backup. Return None if the source is not a repository or
+        there are no backups.
+        """
         if self._request.text and not self._search.is_repository(self._request.text):
             refuse_new_host(Path(self._request.text))
             return None

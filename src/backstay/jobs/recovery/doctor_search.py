@@ -166,8 +166,8 @@ def _backups_of(
 ) -> ConfiguredBackups:
     """Find the configured backups of `etcd`.
 
-    If its manifest is missing, etcd's address is only assumed to be kubeadm's default, so fall back to the only cluster
-    in backstay.toml.
+    If etcd's manifest is missing, its address is only a guess based on kubeadm's default. When that address matches no
+    cluster, fall back to the only cluster in backstay.toml.
     """
     places = find_configured_backups(urls, environment, host) if etcd or urls else ConfiguredBackups()
     if places.cluster is None and etcd is not None and etcd.kind is InstallationKind.KUBEADM_FILES:
@@ -189,8 +189,8 @@ def _reach(connection: ConnectionSettings, discovery: EtcdHost, host: Host, envi
 def _examined(
     discovery: EtcdHost, connection: ConnectionSettings, options: ConnectionOptions | None, host: Host
 ) -> tuple[Installation | None, tuple[str, ...]]:
-    """Return the etcd installation that `doctor` examines and all of its addresses. The installation may be None,
-    because this host may back up a remote etcd.
+    """Return the etcd installation that `doctor` examines and all of its addresses. The installation is None if etcd is
+    not on this host, which may still take its backups.
     """
     if etcd := discovery.chosen or unmanaged_etcd(discovery, options, host):
         return etcd, etcd.client_urls

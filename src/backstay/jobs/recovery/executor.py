@@ -63,7 +63,9 @@ def carry_out[Report](work: Callable[[], Report], ending: Ending, clock: Clock) 
 
 
 def outcome_of(report: object) -> RecoverySummary | None:
-    """Convert the report from a single host to an `Outcome` for the audit log."""
+    """Convert the report from a single host to a `RecoverySummary` for the audit log. Return None unless it reports a
+    recovery, a join or a rollback.
+    """
     match report:
         case RecoverReport():
             return RecoverySummary(OK, report.seconds_to_ready)

@@ -327,8 +327,10 @@ class RecoveryHost:
         return refuse_new_authorities(facts.choice, controller, files)
 
     def _about_deleted_keys(self) -> str:
-        """Return advice on restoring deleted keys for a healthy, manually started etcd, because a user who tries to
-        recover it is probably missing some keys.
+        """Return advice on restoring deleted keys, or "" unless etcd was started manually and has a configured
+        repository.
+
+        A user who tries to recover a healthy etcd is probably just missing some keys.
         """
         host = self.tools.host
         if not isinstance(host, ManualHost):
@@ -356,8 +358,10 @@ class RecoveryHost:
 
     @contextmanager
     def _naming_other_cluster(self) -> Iterator[None]:
-        """Amend a `ClusterHealthy` error if this host already serves the requested data but other members serve
-        different data, in which case the cluster is not healthy.
+        """Add more specific advice to a `ClusterHealthy` error.
+
+        In particular, this host may already serve the requested data while other members serve different data. The
+        cluster is then not healthy, so the message is replaced.
         """
         try:
             yield

@@ -48,8 +48,8 @@ class BootstrapJob:
     build: BackgroundTask[Path] | None
 
     def refuse_unasked(self, typed: str) -> None:
-        """Raise an error if the safety check or the other hosts block the recovery, or if the PKI choice is still open.
-        `typed` is the name that the user entered as confirmation.
+        """Raise an error if the recovery is blocked by the safety check or by the other hosts, or if the operator has
+        not yet chosen which PKI keys to use. `typed` is the name that the user entered as confirmation.
         """
         refuse_unasked(self.planned.facts, typed, self.planned.options.gone)
         if self.planned.plan.pki is PkiAction.ASK:

@@ -97,8 +97,10 @@ def only_pki_is_missing(here: RecoveryHost) -> SavedPki | None:
 
 
 def plan_on_this_host(here: RecoveryHost, pki: SavedPki) -> tuple[PkiPlan, PkiJob]:
-    """Plan the restore of the saved PKI keys on this host. Raises `MembersUnaccounted` if the cluster has several
-    members, or `StartPrevented`.
+    """Plan the restore of the saved PKI keys on this host.
+
+    Raises `MembersUnaccounted` if the cluster has several members, and `StartPrevented` if a component might fail to
+    restart.
     """
     facts = here.facts()
     if len(members := stored(facts.data_directory).members) > 1:

@@ -22,8 +22,9 @@ from backstay.runtime import machine
 
 
 def own_backups(etcd: Installation | None, access: Access, host: Host, cluster: str = "") -> list[list[LastBackup]]:
-    """Return, for each destination, the backups that were taken from `etcd` or belong to the configured `cluster`,
-    oldest first.
+    """Return this host's backup records for `etcd`, as one list per destination, oldest first.
+
+    A destination is included if any of its backups was taken from `etcd` or belongs to the configured `cluster`.
     """
     own = own_member(etcd, ()) if etcd is not None else None
 
@@ -87,14 +88,16 @@ def state_directory_below(root: Path, access: Access) -> Path:
 
 
 def remembered_members(destinations: list[list[LastBackup]]) -> tuple[Member, ...]:
-    """Return the members listed in these backups, deduplicated by peer URL. The newest backup takes precedence."""
+    """Return the members listed in these backups, deduplicated by peer URL. Within a destination, the newest backup
+    takes precedence.
+    """
     members = {member.peer_urls: member for backups in destinations for backup in backups for member in backup.members}
     return tuple(members.values())
 
 
 def former_members(destinations: list[list[LastBackup]]) -> frozenset[str]:
-    """Return the names of members that appear in the backups but have since left, because the cluster continued or was
-    recovered without them.
+    """Return the names of members that appear in the backups but have since left the cluster. A member has left if
+    later backups show that the cluster kept running, or was recovered, without it.
     """
     backups = [backup for backups in destinations for backup in backups]
     names = [{member.name for member in backup.members} for backup in backups]

@@ -33,10 +33,11 @@ def last_report(cluster: Cluster, access: Access) -> AssessmentReport | None:
 
 
 def read_saved_backups(cluster: Cluster, access: Access, silent: Collection[str]) -> Generator[SavedBackup]:
-    """Yield the backups in each repository, newest first. Repositories in `silent` are skipped because their mounts are
-    unresponsive.
+    """Yield the backups that contain control-plane files, newest first within each repository. Corrupt backups and
+    duplicates of a newer backup's files are skipped.
 
-    If a repository cannot be read, its error is raised after the backups from the other repositories have been yielded.
+    The repositories in `silent` are not opened, because their mounts are unresponsive. If a repository is unresponsive
+    or unreadable, an error is raised after the backups from the other repositories have been yielded.
     """
     assert access.configuration is not None
     problem: errors.BackstayError | None = None

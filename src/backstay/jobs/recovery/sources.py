@@ -247,8 +247,8 @@ class RecoverySources(Closing):
         return list(self._backups(location, repository, points, self._sources.access).candidates())
 
     def _unreachable(self, name: str, location: str, problem: BackstayError) -> list[Candidate]:
-        """Return a placeholder for the unreachable backups at `location`, based on this host's record of its last
-        non-empty backup there.
+        """Return a placeholder for the backups at `location`, which is unreachable. It describes the last non-empty
+        backup that this host saved there.
         """
         candidate = replace(unreachable(name, problem), options=SourceOptions(name))
         for backups in self.own_backups:
@@ -299,8 +299,8 @@ class RecoverySources(Closing):
         return Found(list(backups.candidates()), is_exact=False)
 
     def at_time(self, urls: Sequence[str]) -> Found:
-        """Return the restore point closest to `--at` across all repositories in backstay.toml. Raises the same errors
-        as `named`.
+        """Resolve `--at` in every repository in backstay.toml and return the latest of the resulting restore points.
+        Raises the same errors as `named`.
         """
         places = [place for place in self._places(urls) if place.named.entry.form is Form.REPOSITORY]
         answers = {place.named.entry.name: caught(partial(self._state_in, place)) for place in places}
@@ -360,8 +360,8 @@ class RecoverySources(Closing):
         return [*found, *(unreachable(f"part of {entry.name}", problem) for problem in damage[:1])]
 
     def _clusters_in(self, place: _Place) -> tuple[list[Backups], Sequence[BackstayError]]:
-        """Return the backups of each cluster in `place` that could be this host's cluster, and any corruption errors
-        from the catalogue.
+        """Return the backups in `place` that could belong to this host's cluster, grouped by cluster name, and any
+        corruption errors from the catalogue.
         """
         entry, access = place.named.entry, self._access(place)
         repository = self._repository(entry.location, access, _SHORT_RETRY)
@@ -500,8 +500,8 @@ def _of_cluster(points: Sequence[Manifest], name: str) -> Sequence[Manifest]:
 def _refuse_other_root(repository: Repository, access: Access) -> None:
     """Raise `RepositoryRolledBack` if the given recovery kits belong to another repository.
 
-    A new host has never seen the repository, and anyone can encrypt backups to its public keys. Only the kit's root key
-    can establish that the files about to be installed as root come from the right repository.
+    A new host has never seen the repository, and anyone can encrypt backups to its public keys. The recovery is about
+    to install files as root, and only the kit's root key can show that they come from the right repository.
     """
     roots = {kit.root.public for kit in access.kits()}
     if roots and roots.isdisjoint((*repository.roots, *repository.former_roots)):

@@ -42,11 +42,10 @@ class FormatUpgrade:
 
 
 def plan_upgrade(repository: Repository, access: Access) -> FormatUpgrade:
-    """Plan the format upgrade of `repository`. Raises `Usage` if it is a replica, or a corruption error if the
-    catalogue is corrupt.
+    """Plan the format upgrade of `repository`. Raises `Usage` if it needs an upgrade but is a replica.
 
-    The corruption may be a missing trust document. The new document would reuse its number and could hide the loss of a
-    revocation.
+    A corrupt catalogue also raises an error, because a trust document may be missing. The new trust document would
+    reuse its number and could hide the loss of a revocation.
     """
     last_backups = {point.writer: point.time for point in read_catalogue(repository).require_intact().points}
     writers = (writer for writer in repository.trust.writers if writer.revoked is None)
@@ -67,8 +66,8 @@ def upgrade_format(repository: Repository, root: SigningKey, access: Access) -> 
     """Upgrade the repository to the newest format. Raises the same errors as `put_trust`.
 
     The new trust document reuses the previous document's timestamp, so it is byte-identical wherever it is created.
-    This keeps a replica identical to its source if both are upgraded by another host, which cannot tell that one of
-    them is a replica.
+    This matters because only the host that created a replica knows that it is one. If another host upgrades both the
+    replica and its source, they must remain identical.
     """
     put_trust(repository, root, now=repository.trust.time)
     remember_trust(access, repository)

@@ -44,7 +44,9 @@ class RepairResult:
 
 class Repair:
     """A repository repair. `request` describes the full backup to take afterwards; its source is empty if the user did
-    not specify one. Raises `Usage`.
+    not specify one.
+
+    The constructor raises `Usage` if the repository is a replica that can only be repaired from its original.
     """
 
     def __init__(
@@ -182,8 +184,10 @@ class Repair:
         self.result.warnings += dict.fromkeys(finding.sentence for finding in findings)
 
     def _replace_lost_proofs(self, repository: Repository) -> None:
-        """Repeat the history break checks whose results were stored in lost manifests, for the preceding backups that
-        can be decrypted.
+        """Repeat the history break checks whose results were lost with a manifest.
+
+        Each manifest stores the result of the check against the previous backup. That backup must be decrypted to
+        compare it again.
         """
         state = state_of(self._access, repository)
         if (self._planned.plan.losses.manifests or self._planned.transfers) and state.has_signing_key():

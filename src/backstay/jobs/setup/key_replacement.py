@@ -71,8 +71,8 @@ class ReplacementPlan:
         return frozenset(public for key in self.keys for public in key.old)
 
     def of(self, repository: Repository) -> KeyReplacement:
-        """Return the key changes for one repository. A new identity only gets access to repositories that the old
-        identity could read.
+        """Return the key changes for one repository. A new identity only gets access if the old identity had access,
+        except that a new recovery kit is added to every repository.
         """
         present = {recipient.public for recipient in repository.trust.recipients}
         recipients = {}
@@ -155,8 +155,8 @@ def replace_in_all(
 
 
 def settings_with(publics: Collection[str], configuration: Configuration | None) -> Iterator[str]:
-    """Yield the settings in backstay.toml that refer to one of these public keys. Files encrypted through these
-    settings cannot be rekeyed.
+    """Yield the settings in backstay.toml that refer to one of these public keys. Files that were encrypted for the
+    recipients in these settings cannot be switched to a new key.
     """
     if configuration is None:
         return
@@ -294,8 +294,8 @@ def _refuse_used(key: NewKey, repositories: Collection[Repository], kits: Kits, 
 
 
 def _save(key: NewKey) -> None:
-    """Write the key file and read it back, to ensure that the key used for verification is the same key that the
-    operator has on disk.
+    """Write the key file and read it back. The new key is later tested against the backups, and that test is only
+    meaningful if the operator's file contains the same key.
     """
     if key.file is None:
         return

@@ -219,8 +219,8 @@ def kept_changes(cluster: Cluster, state: Path) -> dict[str, status_files.Archiv
 
 
 def _receivers(access: Access) -> Resolved:
-    """Return the alert receivers. The environment variable that overrides them may have been saved for the units by
-    `deploy systemd`.
+    """Return the alert receivers. An environment variable overrides those in backstay.toml, so the variables that
+    `deploy systemd` has saved for the units are also checked.
     """
     if access.configuration is None:
         return Resolved((), ())
@@ -237,8 +237,10 @@ def problems_of_host(cluster: Cluster, state: Path, memory: RunMemory, *, is_run
 
 
 def _lacking(copies: Sequence[ConfiguredCopy]) -> list[Finding]:
-    """Return findings for control-plane files that would be missing from the next backup, and for changed encryption
-    keys that the change archive needs but that have not been backed up.
+    """Return findings for control-plane files that would be missing from the next backup.
+
+    Also report encryption keys that have changed since the last backup, because they are needed to read the change
+    archive.
     """
     archived = (copy.settings for copy in copies if isinstance(copy, RepositoryCopy) and copy.settings.has_archive)
     changed = {path for settings in archived for path in changed_keys(settings, (ENCRYPTION,))}

@@ -74,11 +74,11 @@ def _key_files(
 
 
 def _has_tested_copy(custody: KeyCustody, states: Sequence[CopyState], files: Sequence[KeyFile]) -> bool:
-    """Check whether every repository and every set of new key files has a current recipient whose off-host copy has
-    been tested.
+    """Check whether an off-host copy of a current key has been tested for every repository and for every set of new key
+    files.
 
-    Testing an old key does not show that its replacement has a copy. Test results are saved locally because they expire
-    from the repository.
+    Only current keys count, because testing an old key does not show that its replacement has a copy. Test results are
+    saved locally because they expire from the repository.
     """
     elsewhere = {recipient for state in states for recipient in state.tested_elsewhere}
     custody.remember_tested(elsewhere)

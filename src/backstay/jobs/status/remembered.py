@@ -1,4 +1,4 @@
-"""Finds problems, for `doctor`, with the destinations that this host has backed up to without a backstay.toml."""
+"""Finds problems with the destinations that this host has backed up to without a backstay.toml. Used by `doctor`."""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace

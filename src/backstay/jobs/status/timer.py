@@ -1,6 +1,4 @@
-"""Detects whether this host's systemd timer has been removed or runs less often than the timer that `deploy` would
-generate now.
-"""
+"""Detects whether this host's systemd timer has been removed, or runs less often than a newly deployed timer would."""
 
 import os
 import re

@@ -156,10 +156,10 @@ def _is_inside(inner: str, outer: str) -> bool:
 
 
 def adopt_copy(location: str, access: Access) -> None:
-    """Register the repository at `location` as a replica of the one that this host has used so far, if it is one.
+    """If the repository at `location` is a copy of the one that this host has used so far, register it as a replica.
 
-    This host may have taken a backup at the old location after the copy was made, and its absence must not be mistaken
-    for a rollback.
+    This host may have taken a backup at the old location after the copy was made. The absence of that backup must not
+    be mistaken for a rollback.
     """
     with opened_store(location, access, read_only=True) as store:
         copy = open_repository(store, ())

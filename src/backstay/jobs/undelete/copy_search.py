@@ -19,8 +19,8 @@ class Copy(NamedTuple):
 
 
 class CopyAnswer(NamedTuple):
-    """The best search result across repositories, with a warning for each unsearchable repository that might have had a
-    better one.
+    """The best search result across repositories. Unless the result is exact, it includes a warning for each repository
+    that could not be searched and might have had a better one.
     """
 
     copy: Copy
@@ -64,7 +64,9 @@ def search_copies(copies: Sequence[Copy], search: Callable[[Copy], StateChoice])
 
 
 def is_certain(choice: StateChoice) -> bool:
-    """Check whether this result is final because its repository contains every change from the restore point to the present."""
+    """Check whether no other repository can have a better result. This is the case if this repository contains every
+    change from the restore point to the present.
+    """
     if choice.likely.gap is not None:
         return False
     return choice.accident is None or (choice.is_after_last_backup and choice.reaches_present)
@@ -82,8 +84,8 @@ def _is_exact(choice: StateChoice) -> bool:
 
 
 def _is_final(choice: StateChoice) -> bool:
-    """Check whether this repository contains every change since the deletion, so that no other repository can contain a
-    later one.
+    """Check whether this repository contains every change since the deletion that it found. If so, no other repository
+    can contain a later deletion.
     """
     has_deletion = choice.accident is not None and bool(choice.accident.deletions)
     return has_deletion and _is_exact(choice) and choice.is_after_last_backup
@@ -92,8 +94,8 @@ def _is_final(choice: StateChoice) -> bool:
 def _merit(choice: StateChoice) -> tuple[bool, int, bool, int]:
     """Return the sort key for ranking search results.
 
-    Deletions rank above edits that the user does not want to overwrite. Ties are broken by the later restore point,
-    then by the more complete history.
+    A result ranks highest if it would undo a deletion, or an edit that the user wants to overwrite. Among equally
+    ranked results, the later restore point is preferred, and then the more complete history.
     """
     accident = choice.accident
     if accident is None:

@@ -69,8 +69,8 @@ class FolderSearch(Closing):
     def choose(self, scope: Scope, present: Present) -> StateChoice:
         """Select the newest snapshot that contains a lost object.
 
-        An older deletion that the user has not specified may be intentional, so the newest snapshot is then offered as
-        an alternative.
+        If the deletion happened before the last scheduled snapshot and the user has not named the object, it may have
+        been intentional. In that case, the last scheduled snapshot is offered as an alternative.
         """
         file = self._newest
         newest = self._choose_in(file, scope, present)

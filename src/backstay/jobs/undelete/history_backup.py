@@ -1,5 +1,5 @@
-"""Takes the extra backups of `kube restore`: one to preserve etcd's history before searching or prompting, and one of
-the result.
+"""Takes the extra backups of `kube restore`. The first preserves etcd's history before the command searches or prompts,
+and the second saves the restored state.
 """
 
 import os

@@ -43,7 +43,9 @@ lazy from backstay.jobs.undelete.restore_record import record_restore
 
 @contextmanager
 def open_job(request: RestoreRequest, caller: Caller, environment: Mapping[str, str]) -> Iterator[RestoreJob]:
-    """Connect to the API server, then select and open the restore point. Raises `SourceUnclear` or any error from either step."""
+    """Connect to the API server, then select and open the restore point. Raises `SourceUnclear` if the restore point is
+    ambiguous; connection and read errors are propagated.
+    """
     patches = tuple(patch for file in request.patch_files for patch in read_patches(file))
     root = host_root(environment)
     if request.kubeconfig is None and current_shell().user and "KUBECONFIG" in environment:
@@ -229,8 +231,8 @@ class RestoreJob:
         return OpenState(objects=objects, later=later, name=name, choice=choice)
 
     def _widen(self, plan: Plan) -> SelectionRestore | None:
-        """Record in `plan` the other objects that were deleted, and extend its suggested commands to include the
-        objects that the selection refers to.
+        """Record in `plan` the other objects that the incident deleted. If the selected objects refer to any of them,
+        extend the plan's suggested commands to restore those too.
         """
         plan.outside = []
         plan.unrelated = []

@@ -93,8 +93,10 @@ class KeyChoice:
         self._is_finished = True
 
     def choose(self) -> ChosenValues:
-        """Return the values to restore. Raises `KeyNotFound`, or `SourceUnclear` if the user must choose but cannot be
-        prompted.
+        """Return the values to restore.
+
+        Raises `KeyNotFound` if a selected key or prefix cannot be found, and `SourceUnclear` if the user must choose a
+        restore point but cannot be prompted.
         """
         with ExitStack() as opened:
             search = self._search(opened)
@@ -268,7 +270,9 @@ class KeyChoice:
         return items
 
     def _report_limits(self, search: KeySearch, used: Sequence[KeyDeletion], *, has_deletion: bool) -> None:
-        """Report the parts of the history that were not searched. `_check_omissions` may raise `SourceUnclear`."""
+        """Report the parts of the history that were not searched. Raises `SourceUnclear` if the values to restore may
+        be out of date; see `_check_omissions`.
+        """
         caller = self._caller
         now = caller.clock.now()
         if gaps := [search.found_in[one.item.key].until for one in used if one.is_in_gap and not one.item.lease]:
@@ -291,8 +295,10 @@ class KeyChoice:
         self._check_omissions(search, saved, used)
 
     def _check_omissions(self, search: KeySearch, saved: SavedStretches, used: Sequence[KeyDeletion]) -> None:
-        """Report changes that could not be read. Raises `SourceUnclear` in non-interactive mode to avoid writing values
-        that may be out of date.
+        """Report changes that could not be read.
+
+        If unreadable backups may contain newer values for the keys to restore and the user cannot be prompted, raise
+        `SourceUnclear` instead of writing out-of-date values. A dry run does not raise this error.
         """
         caller = self._caller
         unconfirmed = [one for one in used if one.item.key not in search.seen_in_etcd]

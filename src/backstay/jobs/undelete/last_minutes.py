@@ -70,8 +70,8 @@ class LastMinutes:
         return revision is not None and reports.get(self._copy, ArchiveReport()).revision >= revision
 
     def secure(self, present: Present, kept: ExitStack) -> Path | None:
-        """Save etcd's recent changes. Return a snapshot to read instead of etcd, which is valid until `kept` is closed,
-        or None if none is needed.
+        """Save etcd's recent changes. Return the path of a snapshot to read instead of the running etcd, or None if no
+        snapshot was taken. The snapshot remains available until `kept` is closed.
         """
         if self.catch_up(present) or self._caller.dry_run:
             return None
@@ -85,6 +85,9 @@ class LastMinutes:
     def save_result(self, present: Present) -> None:
         """Back up the repaired cluster, so that a later recovery from the newest backup does not lose the restored
         objects again.
+
+        The change archive is brought up to date if there is one. Otherwise, a backup is only taken if the newest backup
+        is an extra backup.
         """
         if self._archived is not None:
             self.catch_up(present)

@@ -357,8 +357,10 @@ class _HistoryReader:
 
 
 def _in_order(histories: Sequence[Sequence[KeptVersion]]) -> list[KeptVersion]:
-    """Concatenate the versions from all etcd histories. The history of a restored etcd starts with versions that were
-    already seen, so all but the last of these are skipped.
+    """Concatenate the versions from all etcd histories.
+
+    The history of a restored etcd starts with versions that were already seen. Only the last of these is kept, because
+    it is the version that the restore brought back.
     """
     ordered: list[KeptVersion] = []
     for versions in histories:

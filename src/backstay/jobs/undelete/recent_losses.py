@@ -43,11 +43,11 @@ class RecentLosses:
         self._own: WeakSet[Losses] = WeakSet()
 
     def after(self, backup: Losses, scope: Scope, compare: Comparison, until: int | None = None) -> Iterator[Loss]:
-        """Yield the losses between `backup` and the later data that `compare` uses, newest first. `until` is the
-        revision of that data, if known.
+        """Yield the losses (deleted or changed objects) since `backup`, newest first. `compare` finds them by comparing
+        a source with later data, and `until` is the revision of that later data, if known.
 
-        If the running etcd contains a loss that contradicts `backup`, etcd has been restored, and only its own history
-        is used.
+        If the running etcd contains a loss that contradicts `backup`, etcd has been restored. In that case, only etcd's
+        own history is used.
         """
         if until is None and (live := self._contradicting(backup, scope)) is not None:
             own = Losses(live.objects, scope, is_recent=True)
@@ -144,8 +144,11 @@ class RecentLosses:
     def passed_over(
         self, found: Iterable[Accident], chosen: Objects, present: Present, name: StateName
     ) -> tuple[LostObjects, ...]:
-        """Return the objects still missing from the largest incidents before the restore point `chosen`, so that a
-        small deletion does not hide a larger one.
+        """Return the objects that were deleted before the restore point `chosen` and are still missing, grouped by
+        incident.
+
+        Only the largest incidents are returned. They are reported so that a small, recent deletion does not hide a
+        larger, earlier one.
         """
         earlier = [accident for accident in found if accident.last.revision < chosen.revision]
         if not earlier:

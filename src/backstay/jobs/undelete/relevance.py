@@ -1,7 +1,7 @@
 """Lets a search skip the days of the change archive on which the selected objects did not change.
 
-Losses of other objects are only needed to determine when an incident began. They are not read until a relevant loss has
-been found, because that requires reading every change to every pod.
+Changes to other objects are only needed to determine when an incident began. Reading them means reading every change to
+every pod, so they are skipped until a relevant loss has been found.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator
@@ -12,8 +12,10 @@ from backstay.text.values import Revision
 
 
 class Relevance:
-    """Tracks whether a search has found a relevant loss. A loss is relevant if it affects one of the `sought` keys or,
-    if there are none yet, if it is in the search scope.
+    """Tracks whether a search has found a relevant loss.
+
+    Once the search has `sought` keys, a loss is relevant only if it affects one of them. Until then, every loss in the
+    search scope is relevant.
     """
 
     def __init__(self, sought: Callable[[], Collection[bytes]]) -> None:

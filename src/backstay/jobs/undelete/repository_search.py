@@ -11,12 +11,12 @@ Users often delete an incorrectly recreated object so that it can be restored, w
 incident. The search therefore continues and offers each earlier incident that deleted a different version of the same
 object.
 
-A scheduled or manual backup is assumed to contain data that users have accepted. An extra backup is not, because it was
-triggered by an incident, so it only provides history.
+A scheduled or manual backup is assumed to contain data that users have accepted. An extra backup was triggered by an
+incident, so it is only used for its history.
 
-The search stops at the first backup that cannot be decrypted (`repository.lineage.locked_backups`). It skips an extra
-backup that cannot be decrypted, which another host may have taken for any namespace, but only to find the exact restore
-point before a deletion that the user has specified.
+The search stops at the first backup that cannot be decrypted (`repository.lineage.locked_backups`). There is one
+exception for extra backups, which another host may have taken for an unrelated namespace. The search skips such a
+backup if it can still find the exact restore point before a deletion that the user has specified.
 """
 
 import difflib
@@ -90,7 +90,7 @@ class StateSearch:
         """The keys whose earlier losses are still relevant. Set once the most recent incident has been found."""
 
     def newest(self) -> WholeState:
-        """Return the repository's newest restore point that is not an extra backup."""
+        """Return the repository's newest restore point, skipping any trailing extra backups where possible."""
         return self._unless_archive_is_locked(self._newest_readable())
 
     def choose(self, scope: Scope, present: Present) -> StateChoice:
@@ -316,8 +316,8 @@ class StateSearch:
         return choice
 
     def _backup_within(self, accident: Accident) -> WholeState | None:
-        """Return a backup taken after the incident began but before it affected an object to overwrite, because the
-        user may want that restore point.
+        """Return the backup, if any, that was taken after the incident began but before it affected any object that the
+        user wants to overwrite. That backup may be the restore point that the user wants.
         """
         begin, hit = accident.first, accident.first_overwritten
         point = self._ends[hit.losses].point
@@ -523,8 +523,8 @@ class StateSearch:
         return [State.within(window, window.end) for window in newest_first if window.end > window.start]
 
     def _first_own(self, end: State, objects: Objects, older: State | None) -> Revision:
-        """Return the oldest revision of `objects` to search. Changes up to this revision are found through the restore
-        point `older`.
+        """Return the oldest revision of `objects` to search. Earlier changes are found by searching the previous
+        restore point, `older`.
         """
         if end.window is not None:
             return Revision(end.window.start)
@@ -583,10 +583,10 @@ def state_search(
 
 
 def _locked_extras(repository: Repository, timeline: Timeline) -> list[Manifest]:
-    """Return the trailing extra backups that cannot be decrypted and follow a readable one, so that the search can skip
-    them.
+    """Return the extra backups that the search can skip because they cannot be decrypted. Only the extra backups at the
+    end of the timeline are considered, and only after the first readable one.
 
-    None are returned if the repository has a change archive, which requires every backup.
+    The list is empty if the repository has a change archive, because the archive requires every backup.
     """
     extra = extra_backups(repository, timeline.points)
     last = list(takewhile(lambda point: point.id in extra, reversed(timeline.points)))

@@ -121,7 +121,7 @@ class StateFinder:
     @contextmanager
     def for_restore(self, scope: Scope, present: Present, selection: Command) -> Iterator[ChosenState]:
         """Yield the restore point before the last incident in `scope`, unless the user has specified one. Raises
-        `SourceUnclear`.
+        `SourceUnclear` if there are several candidates and the user cannot be prompted.
 
         `selection` contains the command-line arguments that select the objects.
         """
@@ -145,7 +145,9 @@ class StateFinder:
             yield self._with_accident_after(self.as_typed(), scope, present, choose)
 
     def refuse_doubtful(self, chosen: ChosenState) -> None:
-        """Raise `SourceUnclear` in non-interactive mode if an unreadable repository may have a better restore point."""
+        """Raise `SourceUnclear` in non-interactive mode if an unreadable repository may have a better restore point.
+        This does not apply to a dry run, or if the user has specified the restore point.
+        """
         copies = self.kube.sources.copies
         if copies is None or not copies.omissions or chosen.is_certain:
             return
@@ -168,9 +170,10 @@ class StateFinder:
         self._last_minutes.save_result(present)
 
     def _with_accident_after(self, typed: ChosenState, scope: Scope, present: Present, choose: Choose) -> ChosenState:
-        """Attach details of the following incident to a restore point that the user specified.
+        """Look up the incident that followed a restore point specified by the user, and attach its details.
 
-        Suggested commands include `--at`, and a user who runs one should still be offered the whole incident.
+        Suggested commands include `--at`, and a user who runs one should still be offered a restore of the whole
+        incident.
         """
         at = self.kube.sources.at
         if self._copy_options:
@@ -200,7 +203,9 @@ class StateFinder:
         return replace(typed, whole_accident=choice.likely.whole_accident, reach=choice.accident.reach)
 
     def _revoked_in_source(self, scope: Scope) -> frozenset[Reference]:
-        """Return the objects whose deletion revoked access after the selected revision of a snapshot file or the running etcd."""
+        """Return the access-granting objects that were deleted after the selected revision. This applies if the source
+        is a snapshot file or the running etcd.
+        """
         at = self.kube.sources.at
         revision = self.kube.revision or (int(at) if at.isdecimal() else 0)
         if not revision or self._is_folder:

@@ -66,7 +66,9 @@ class StateRead:
 
     @contextmanager
     def named_in_advice(self) -> Iterator[None]:
-        """Append `reminder` to the `next_step` of errors raised in the `with` block."""
+        """Append `reminder` to the `next_step` of errors raised in the `with` block, unless that advice is a complete
+        command that already specifies the restore point.
+        """
         try:
             yield
         except errors.BackstayError as problem:

@@ -16,7 +16,9 @@ from backstay.kube.values import JsonObject
 
 
 class EarlierUndo(NamedTuple):
-    """The command that undoes an earlier restore, and the volumes whose PVCs that restore replaced."""
+    """The command that undoes an earlier restore. `volumes` lists the PersistentVolumes that were bound to the PVCs
+    replaced by that restore.
+    """
 
     command: Command
     volumes: list[str]

@@ -70,7 +70,8 @@ def steps_beyond(named: Plan, whole: Plan) -> list[Step]:
 
 
 def covers(whole: Plan, named: Plan) -> bool:
-    """Check whether `whole` would restore the same version of every object that is still pending in `named`.
+    """Check whether `whole` would restore the same version of every object that is still pending in `named`. Objects
+    that a controller would recreate are ignored.
 
     `whole` may use an earlier restore point, which may not contain the latest versions.
     """

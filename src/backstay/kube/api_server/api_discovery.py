@@ -93,7 +93,9 @@ class Served:
         return ["", *(group["name"] for group in (self._api.get("/apis") or {}).get("groups") or ())]
 
     def stored_types(self, group: str) -> Iterable[tuple[str, Endpoint]]:
-        """Return the kinds in an API group whose objects are stored, each with its endpoint in the server's preferred version."""
+        """Return the kinds in an API group that have stored objects, each with its endpoint. The server's preferred
+        version is used where it has the kind.
+        """
         types = (entry for version in reversed(self._versions_of(group)) for entry in self._types(version).items())
         return {kind: endpoint for kind, endpoint in types if endpoint.is_stored}.items()
 

@@ -99,7 +99,11 @@ class ApiServer(Closing):
     def call(
         self, method: str, path: str, body: Any = None, *, content_type: str = _JSON, accept: str = _JSON
     ) -> Answer:
-        """Send a request and return the response, even if it has an error status. Only status 401 raises an exception."""
+        """Send a request and return the response, even if it has an error status.
+
+        Raises `ApiForbidden` if the credentials are unusable or rejected with status 401, and `ApiUnreachable` if the
+        connection fails.
+        """
         content = None if body is None else _encoded(body)
         pause, tries = _PAUSE_SECONDS, 0
         while True:

@@ -1,8 +1,10 @@
 """Reads the API server address, CA and credentials for a context from kubeconfig files.
 
-The lookup order is the same as kubectl's: the specified file, then all files in `$KUBECONFIG`, then `~/.kube/config`.
-On a kubeadm host, root has none of these, so admin.conf is the final fallback. If several files define an entry with
-the same name, the first one wins. Relative paths are resolved against the directory of the kubeconfig.
+As with kubectl, the specified file is used if there is one. Otherwise, the files in `$KUBECONFIG` are used or, if that
+is not set, `~/.kube/config`. On a kubeadm host, root has none of these, so admin.conf is the final fallback.
+
+If several files define an entry with the same name, the first one wins. Relative paths are resolved against the
+directory of the kubeconfig.
 """
 
 import base64
@@ -71,10 +73,11 @@ class Access:
 def read_access(
     environment: Mapping[str, str], *, file: Path | None = None, context: str = "", root: Path | None = None
 ) -> Access:
-    """Read the server and credentials for `context`, or for the current context if it is empty. Raises
-    `ApiUnreachable`.
+    """Read the server and credentials for `context`, or for the current context if it is empty. `root` is the file
+    system root of the host whose admin.conf is used as a fallback.
 
-    `root` is the file system root of the host whose admin.conf is used as a fallback.
+    Raises `ApiUnreachable` if there is no usable context, and `ConfigurationInvalid` if a kubeconfig is unreadable or
+    malformed.
     """
     files = [file] if file is not None else _usual_files(environment, root)
     entries: dict[str, dict[str, Any]] = {section: {} for section in _LISTS}
@@ -123,8 +126,8 @@ def read_access(
 
 
 def kubeconfig_to_name(environment: Mapping[str, str], root: Path) -> Path | None:
-    """Return the `--kubeconfig` path needed to reach the cluster from a shell without KUBECONFIG: the file in that
-    variable, or kubeadm's admin.conf.
+    """Return the `--kubeconfig` value for reaching the cluster from a shell in which KUBECONFIG is not set. This is the
+    file that KUBECONFIG currently specifies, or else kubeadm's admin.conf.
 
     Return None if the default `~/.kube/config` is used or there is not exactly one file.
     """
@@ -159,8 +162,8 @@ def _read(file: Path) -> dict[str, Any]:
 
 
 def _name(value: object) -> str:
-    """Convert a name or URL to a string of limited length, because it appears in error messages and YAML aliases can
-    expand it to megabytes.
+    """Convert a name or URL to a string of limited length. Such values appear in error messages, and YAML aliases could
+    expand them to megabytes.
     """
     return reprlib.repr(value) if isinstance(value, dict | list) else str(value)[:_LONGEST_NAME]
 

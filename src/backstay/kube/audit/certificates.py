@@ -20,7 +20,7 @@ _MOST = 20
 
 
 class CertificateAudit:
-    """Checks whether the certificates in Secrets have expired or will expire soon after `now`."""
+    """Finds certificates in Secrets that have expired by `now` or will expire within 30 days."""
 
     def __init__(self, now: datetime) -> None:
         self._now = now

@@ -41,7 +41,9 @@ def audited(
 
 
 def refuse_lost_keys(objects: Objects, decryption: Decryption) -> None:
-    """Raise `EncryptionKeysLost` if this configuration would leave the API server unable to decrypt any of the stored values."""
+    """Raise `EncryptionKeysLost` if the API server would be unable to decrypt one or more stored objects with this
+    configuration.
+    """
     lost = Tallies()
     for group in check_source(objects.source, decryption, objects.layout.prefixes, at=objects.settings.at).unreadable:
         for identity in filter(None, map(objects.layout.identify, group.etcd_keys)):

@@ -94,8 +94,8 @@ def _key(item: KeyValue | None) -> bytes:
 
 
 def _selection(before: Objects, after: Objects, resources: Sequence[Resource], namespace: str | None) -> Selection:
-    """Return the key range to read: the prefix of the resource if exactly one is selected, or otherwise all keys.
-    Unselected kinds and namespaces may be skipped.
+    """Return the key range to read. This is the resource's prefix if exactly one resource is selected and both sides
+    use the same key prefix, and all keys otherwise. Unselected kinds and namespaces may be skipped.
     """
     kinds = {resource.group_resource for resource in resources}
     seek = None

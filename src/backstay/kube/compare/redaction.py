@@ -40,7 +40,9 @@ def _hidden(obj: KubernetesObject | None) -> KubernetesObject | None:
 
 
 def hidden_field(field: FieldChange, values: SecretValues) -> FieldChange:
-    """Return a Secret's field change with its values redacted. `values` contains the secret values of both versions."""
+    """Return a change to a Secret's field with any secret values redacted. `values` contains the secret values of both
+    versions.
+    """
     name = field.path.partition(".")[0].partition("[")[0]
     is_copy = field.path.startswith(_ANNOTATIONS) and (
         "[" not in field.path or any(holds_copy(field.path, value, values) for value in (field.before, field.after))

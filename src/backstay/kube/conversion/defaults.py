@@ -180,8 +180,8 @@ def _claim_template(spec: JsonObject, release: Release) -> None:
 
 
 def _service(service: JsonObject, release: Release) -> None:
-    """Apply the Service defaults, including the dual-stack fields, which are derived from the single `clusterIP` that
-    older releases stored.
+    """Apply the Service defaults. Older releases only stored a single `clusterIP`, so the dual-stack fields are derived
+    from it.
     """
     spec = service.get("spec")
     if not isinstance(spec, dict):

@@ -131,8 +131,8 @@ def _backend(backend: Any) -> Any:
 
 
 def _disruption_budget(json: JsonObject) -> JsonObject:
-    """Replace an empty selector with one that matches no pods, because an empty selector matches no pods in v1beta1 but
-    all pods in v1.
+    """Replace an empty selector with one that explicitly matches no pods. An empty selector matches no pods in v1beta1,
+    but would match all pods in v1.
     """
     spec = mapping(json, "spec")
     return (

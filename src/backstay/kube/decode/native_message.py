@@ -40,8 +40,10 @@ class NativeReader:
         return self._decoder.read(data, start, end, self._learn(plan) if number is None else number)
 
     def remember(self, head: bytes, api_version: str, kind: str, plan: MessagePlan) -> None:
-        """Register a type so that `value` can decode any value that begins with `head`, which consists of the magic
+        """Register a type so that `value` can decode stored values that begin with `head`, which consists of the magic
         bytes and the type metadata.
+
+        Types that need post-processing or have their own `kind` or `apiVersion` field are not registered.
         """
         if plan.finish is None and not any(step.name in ("kind", "apiVersion") for step in plan.steps.values()):
             number = self._decoder.reserve()

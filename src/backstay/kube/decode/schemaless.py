@@ -72,8 +72,8 @@ def _text(value: bytes) -> str | None:
 
 
 def _begins_like_a_message(value: bytes) -> bool:
-    """Check whether printable bytes could be a protobuf message, which is possible because a newline is also the tag of
-    field 1.
+    """Check whether printable bytes could also be a protobuf message. The two can be confused because the tag of field
+    1 is the same byte as a newline.
     """
     return value[0] == 0x0A and len(value) > 1 and value[1] < 0x20
 

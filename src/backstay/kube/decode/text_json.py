@@ -1,8 +1,8 @@
 """Parses JSON as stored by the API server, treating the input as untrusted. Integers stay exact, and Python's
 non-standard extensions are rejected.
 
-Python's parser accepts NaN and lone surrogates, and raises a different error for numbers with thousands of digits, so
-these cases are handled here.
+Three cases need special handling. Python's parser accepts NaN, accepts lone surrogates, and raises a plain `ValueError`
+for numbers with thousands of digits.
 """
 
 import json

@@ -82,8 +82,8 @@ class Decryption:
 
 
 class JoinedDecryption(Decryption):
-    """Combines several encryption configurations, for databases in which both the API server and the embedded server
-    have encrypted values.
+    """Combines several encryption configurations. This is needed if a database contains values encrypted by the API
+    server as well as values encrypted by the embedded server.
     """
 
     def __init__(self, parts: Sequence[Decryption]) -> None:

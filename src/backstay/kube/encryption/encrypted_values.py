@@ -21,8 +21,8 @@ class EncryptedValue(NamedTuple):
 
 
 def encrypted_values(cluster: Source, prefix: str, configurations: Sequence[Decryption]) -> Iterator[EncryptedValue]:
-    """Yield the encrypted values under the API server's `prefix`, plus one unencrypted sample from each resource read,
-    if there is one.
+    """Yield the encrypted values under the API server's `prefix`. For each resource that is read, one unencrypted value
+    is also yielded as a sample, if there is one.
 
     To limit the load on etcd, a resource other than Secrets is only read if one of the `configurations` covers it, or
     if its oldest or newest value is encrypted.

@@ -30,7 +30,9 @@ class KmsCipher:
         self.label = provider.prefix
         self._provider = provider
         self._seeds: dict[bytes, bytes] = {}
-        """The unwrapped seeds, keyed by the trailing bytes of the values encrypted with them, which contain the wrapped seed."""
+        """The unwrapped seeds. Each is keyed by its tail, the bytes at the end of an encrypted value that contain the
+        wrapped seed.
+        """
         self._ciphers: dict[bytes, ValueCipher] = {}
         """The ciphers, keyed by the HKDF info value from which their keys are derived."""
         self._writer: ValueCipher | None = None

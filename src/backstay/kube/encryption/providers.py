@@ -64,10 +64,11 @@ class KeyProvider:
         return self._try_keys(_OPEN[self.kind], etcd_key, value)
 
     def open_like_api_server(self, etcd_key: bytes, value: bytes) -> bytes | Problem | None:
-        """Like `open`, but accept the first aescbc key that produces valid padding, even if the result is garbage.
+        """Like `open`, but accept the first aescbc key that produces valid padding, even if the result is garbage. The
+        API server behaves in the same way.
 
-        As in the API server, a correct key listed after a wrong key with the same name therefore decrypts only 255 out
-        of 256 values.
+        As a result, if a wrong key with the same name is listed before the correct one, about one value in 256 is
+        decrypted incorrectly.
         """
         return self._try_keys(_unpad_cbc if self.kind == "aescbc" else _OPEN[self.kind], etcd_key, value)
 

@@ -150,8 +150,10 @@ def newest_values(source: Source, prefix: str) -> dict[str, KeyValue]:
 def check_running(
     cluster: Source, newest: Mapping[str, KeyValue], decryption: Decryption | None, prefixes: Sequence[str]
 ) -> Readability:
-    """Check all Secrets of a running cluster, but only the newest value of each other resource, to limit the load on a
-    cluster that is missing a member.
+    """Check whether an API server could read all Secrets of a running cluster and the newest value of every other
+    resource.
+
+    Older values of other resources are not read, to limit the load on a cluster that is missing a member.
     """
     found = check_source(cluster, decryption, prefixes, below=f"{prefixes[0]}/secrets/".encode())
     failed = list(found.unreadable)

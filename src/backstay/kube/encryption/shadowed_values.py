@@ -28,8 +28,8 @@ def key_of(decryption: Decryption, resource: str, item: KeyValue) -> Key | None:
 
 
 def encrypted_again(decryption: Decryption, resource: str, item: KeyValue) -> bytes | None:
-    """Re-encrypt a value that is unreadable because of a duplicate aescbc key name, keeping its content and key. Return
-    None for any other value.
+    """Re-encrypt a value that is unreadable because two aescbc keys have the same name. The content and the encryption
+    key stay the same. Return None for any other value.
     """
     if check_value(decryption, item.key, resource, item.value) is not ReadResult.KEY_WRONG:
         return None

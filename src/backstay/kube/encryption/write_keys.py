@@ -71,7 +71,9 @@ def fit_to_values(text: str, newest: Mapping[str, KeyValue]) -> Fitted:
 
 
 def new_write_keys(old: str, new: str) -> list[Key]:
-    """Return the write keys in the configuration `new` for the resources whose write key differs from `old`."""
+    """Return the keys that the configuration `new` encrypts with. Only resources that `old` encrypts with a different
+    key are considered.
+    """
     changed = (name for name in _resources_of([new]) if _write_key(old, name) != _write_key(new, name))
     return list(dict.fromkeys(_write_key(new, name) for name in changed))
 

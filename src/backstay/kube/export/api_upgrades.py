@@ -35,7 +35,9 @@ def as_accepted(json: JsonObject) -> JsonObject:
 
 
 def has_unknown_effects(webhook: JsonObject) -> bool:
-    """Check whether the webhook does not declare that it is safe to call during a dry run."""
+    """Check whether the webhook may have side effects during a dry run, that is, whether its `sideEffects` is neither
+    `None` nor `NoneOnDryRun`.
+    """
     return webhook.get("sideEffects") not in _SIDE_EFFECTS
 
 

@@ -1,4 +1,4 @@
-"""Determine when objects were deleted, using the tombstones in the revision history of a later backup or a running etcd."""
+"""Determines when objects were deleted, using the tombstones in the revision history of a later backup or a running etcd."""
 
 from collections.abc import Set
 

@@ -1,4 +1,4 @@
-"""Detect meaningful changes to a Kubernetes object. Used by `kube lost`, `kube restore` and the console.
+"""Detects meaningful changes to a Kubernetes object. Used by `kube lost`, `kube restore` and the console.
 
 Two versions of an object are compared after removing the fields that the server populates. A Service's addresses and a
 PVC's volume binding are still compared, because clients and data depend on them.

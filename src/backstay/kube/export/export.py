@@ -6,14 +6,15 @@
     export.left           # number of omitted objects, by reason
     export.names          # names of the first omitted objects, by reason
     export.partial        # objects from a newer Kubernetes release that have unknown fields
-    export.lacking        # dependencies that are in neither the target nor the export
+    export.lacking        # dependencies that are not exported and may be missing from the target
     export.remarks        # warnings about the effect of applying objects, with their names
 
-Objects that are selected explicitly with `keys` are exported even if they would normally be omitted, provided that they
-can be decoded.
+Objects that are selected explicitly with `keys` are exported even if they would normally be omitted. This does not
+apply to excluded objects, objects that cannot be decoded, or volume snapshots that would be taken again. Secrets still
+require `with_secrets`.
 
-A first pass reads the names of the selected objects. The objects are then read one kind at a time, so that memory use
-does not grow with the size of the database. The export rules are in the other modules of `kube.export`.
+A first pass reads the names of the selected objects. The objects are then read one kind at a time, so that they are
+never all in memory at once. The export rules are in the other modules of `kube.export`.
 """
 
 import functools

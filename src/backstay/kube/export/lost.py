@@ -226,7 +226,9 @@ def _drift(change: ObjectChange, context: ExportContext) -> tuple[FieldChange, .
 
 
 def _other_disk(change: ObjectChange, before: Objects, after: Objects) -> tuple[FieldChange, ...]:
-    """Return the changes to the backing disk of a PVC that refers to the same volume name in `before` and `after`."""
+    """Return the differences between a PVC's disk in `before` and its disk in `after`. The disks are compared only if
+    the PVC refers to the same volume name in both.
+    """
     identity = change.identity
     if identity.group_resource != "persistentvolumeclaims" or change.before is None or change.after is None:
         return ()

@@ -19,8 +19,8 @@ class ExportContext:
     has_selector: Callable[[str, str], bool] = _nothing
     """A function that checks whether the Service with a given namespace and name has a label selector."""
     restores_pod: Callable[[str, str], bool] = _nothing
-    """A function that checks whether the source contains a pod with a given namespace and name that no controller would
-    recreate.
+    """A function that checks whether a pod must be restored because no controller would recreate it. Its arguments are
+    the pod's namespace and name.
     """
     lives_in_target: Callable[[str, str, str, str, str], bool] = _nothing
     """A function that checks whether the target contains the object with a given group, kind, namespace, name and UID."""

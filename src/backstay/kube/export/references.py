@@ -39,7 +39,9 @@ class Reference(NamedTuple):
 
 
 CONTAINERS = ("Namespace", "CustomResourceDefinition")
-"""The kinds whose deletion cascades to all objects in the namespace or of the custom resource type."""
+"""The kinds that contain other objects. Deleting a namespace deletes all objects in it, and deleting a CRD deletes all
+of its custom resources.
+"""
 IN_EVERY_NAMESPACE = (("ServiceAccount", "default"), ("ConfigMap", "kube-root-ca.crt"))
 """The kind and name of each object that Kubernetes creates automatically in a new namespace."""
 FIRST_NAMESPACE = Reference("", "Namespace", "", "kube-system")
@@ -100,14 +102,15 @@ def called_services(group: str, json: JsonObject) -> Iterator[Reference]:
 
 
 def uses(identity: Identity, json: JsonObject, *, with_optional: bool = True) -> Iterator[Reference]:
-    """Yield an object's runtime dependencies, which it needs in order to work but not to be created.
+    """Yield an object's runtime dependencies. The object can be created without them, but does not work.
 
     * A workload uses its ServiceAccount, PVCs, Secrets and ConfigMaps.
     * A ServiceAccount uses its image pull secrets.
     * An Ingress uses its Services and certificates.
     * A PersistentVolume uses the Secrets of its CSI driver.
 
-    If `with_optional` is false, dependencies that are not required for a pod to start are omitted.
+    If `with_optional` is false, the Service of a StatefulSet and any optional Secrets and ConfigMaps are omitted,
+    because pods can start without them.
     """
     namespace, spec = identity.namespace, mapping(json, "spec")
     found = [*_used_by_pod(namespace, pod_of(identity, json), with_optional), *claims_of_replicas(identity, json)]

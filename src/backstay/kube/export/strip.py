@@ -2,8 +2,8 @@
 
 The following fields are removed:
 
-* Metadata: UID, `resourceVersion`, `generation`, timestamps, `managedFields`, finalizers added by controllers, and
-  references to owners that no longer exist.
+* Metadata: UID, `resourceVersion`, `generation`, timestamps, `managedFields` and the finalizers that Kubernetes itself
+  adds. An owner reference is kept only if the target contains the owner with the same UID.
 * The status, except in custom resources that have no status subresource.
 * Kind-specific fields (see `strip_by_kind`): Service addresses, pod node assignments, PVC bindings, tokens and Job
   selectors.

@@ -55,8 +55,8 @@ class Reach(NamedTuple):
         return reference in self.edited
 
     def is_followed_by(self, obj: JsonObject) -> bool:
-        """Check whether `obj` was last written soon enough after the incident to be part of it, as when a tool prunes
-        objects and then applies new ones.
+        """Check whether `obj` was last written soon enough after the incident to be part of it. For example, a tool may
+        prune objects and then apply new ones.
         """
         if self.last_time is not None and (written := last_write(obj)):
             return written <= f"{self.last_time + NEAR:%Y-%m-%dT%H:%M:%S}Z"
@@ -202,8 +202,10 @@ class Accident:
         return True
 
     def _note_access_edits(self, loss: Loss) -> None:
-        """Treat an access-related edit after `loss` as a creation, because restoring to a point before `loss` would
-        grant the old access again.
+        """Prevent the incident from extending back past an edit to a deleted object that granted access.
+
+        Such an edit is treated like the creation of the object, because a restore to a point before `loss` would grant
+        the old access again.
         """
         while self._access and -self._access[0][0] > loss.revision and self._is_near(loss):
             _, key = heapq.heappop(self._access)

@@ -318,10 +318,11 @@ class Losses:
         yield from self._between(selection, first, last)
 
     def _with_endings(self, selection: Selection, first: Revision) -> Selection:
-        """Narrow `selection` to the keys that can have been lost after revision `first`.
+        """Narrow `selection` to the keys that may have been lost after revision `first`.
 
         This skips the status updates that make up most of a day's history. A deletion cannot be cancelled, so the key
-        of a lost object has either been deleted or is still Terminating.
+        of a deleted object has either been removed or is still Terminating. The selection is returned unchanged if
+        edits also count as losses, or if the source does not support this optimisation.
         """
         source = self.objects.source
         if self._has_edits or not isinstance(source, RepositorySource) or source.revision != self.objects.revision:
@@ -333,8 +334,8 @@ class Losses:
         return replace(selection, seek=seek_among(keys))
 
     def _unfinished_endings(self, selection: Selection) -> dict[bytes, int]:
-        """Return the last-modified revision of each key that is a Helm release record or is still Terminating in the
-        source.
+        """Find the keys of Helm release records and of objects that are still Terminating, and return the last-modified
+        revision of each.
 
         Finding these keys requires reading every value, so keys outside `selection` are included only if they are
         already cached.
@@ -468,8 +469,8 @@ class Losses:
         )
 
     def has_scope(self) -> bool:
-        """Check whether the source's last revision contains at least one selected object and every object that the user
-        specified by name.
+        """Check whether the source's last revision contains at least one selected object. Unless the restore prunes, it
+        must also contain every object that the user specified by name.
         """
         heads = self.objects.heads(seek=self.seek)
         return any(self._fits(head.identity) for head in heads) and self.has_named(self.objects.revision)

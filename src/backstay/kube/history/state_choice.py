@@ -1,10 +1,11 @@
 """Choose the restore point for `kube restore`.
 
-The restore point is just before the last deletion of a selected object or, if there is none, just before the last
-change. `--overwrite` and `--prune` do not move the restore point, because users add these options after reviewing the
-differences. They can only cause the user to be asked to choose between restore points.
+The restore point is just before the last deletion of a selected object. If there is no deletion, it is just before the
+last edit, provided that the edit is newer than the last backup or affected an object that the user specified by name.
 
-The objects given to `--overwrite` determine the restore point only if the selection does not identify a clear incident.
+`--overwrite` and `--prune` do not move the restore point, because users add these options after reviewing the
+differences. At most, they cause a prompt to choose between restore points. The objects given to `--overwrite` determine
+the restore point only if the selection does not identify a clear incident.
 """
 
 from collections.abc import Collection, Iterator
@@ -46,7 +47,8 @@ class Search(Protocol):
 def choose_for_restore(search: Search, scope: Scope, present: Present) -> StateChoice:
     """Choose the restore point, and find other versions of the objects that the user specified or asked to overwrite.
 
-    Errors from `search` are propagated.
+    Errors from `search` are raised if no restore point can be chosen. An error during the search for other versions is
+    only recorded in `unsearched`.
     """
     choice = _choose(search, scope, present)
     if choice.accident is None or choice.alternatives or not (scope.requests or scope.overwritten):
@@ -91,8 +93,10 @@ def _has_hit_named(choice: StateChoice) -> bool:
 def _with_other_versions(
     choice: StateChoice, chosen: Accident, search: Search, scope: Scope, present: Present
 ) -> StateChoice:
-    """Add alternative restore points to `choice`, one before each other incident that affected an existing object that
-    the user specified or asked to overwrite.
+    """Add alternative restore points to `choice`.
+
+    Only existing objects that the user specified or asked to overwrite are considered. Each alternative is the restore
+    point before another incident that affected these objects, and only the most recent relevant incidents are included.
     """
     state = Losses(chosen.state_before, scope)
     wanted = state.at_end(lambda head: state.counts_edits(head.identity) or state.is_named_with_type(head.identity))

@@ -1,16 +1,17 @@
 """Decide whether the user might want a different version of an existing object from the one at the chosen restore
 point.
 
-A version is plausible if its object would be overwritten and either of the following is true:
+A version that is rated plausible causes a prompt, whereas other versions are at most listed. A version is plausible if
+its object would be overwritten and either of the following is true:
 
 * It is the version before the object's last change.
 * The edit that replaced it is still in effect, and no backup was taken between that edit and the chosen restore point.
 
-If a controller made the last change, the version before the last edit by a user is always plausible. Versions before a
+If a controller made the last change, the version before the last edit by a user is also plausible. Versions before a
 controller's earlier changes are only listed.
 
-These rules prevent a harmless change, such as a new annotation, from masking a password change just before it. A
-version whose edit was itself replaced later is only listed.
+These rules prevent a harmless change, such as a new annotation, from masking a password change just before it. If an
+edit was itself overwritten later, the version before that edit is only listed.
 """
 
 from collections.abc import Callable, Sequence
@@ -33,10 +34,10 @@ class Weight(IntEnum):
 
 
 class VersionReview:
-    """A search for alternative versions of `objects`, which come from `state`, the restore point before the `chosen`
-    incident.
+    """A search for alternative versions of `objects`.
 
-    Incidents must be passed in newest first.
+    The objects come from `state`, which is the restore point before the `chosen` incident. The caller must pass in
+    incidents from newest to oldest.
     """
 
     def __init__(

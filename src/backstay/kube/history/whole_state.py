@@ -87,7 +87,9 @@ class StateChoice:
     deleted_twice: Identity | None = None
     """An object that was deleted more than once and has a different version at each candidate restore point."""
     other_versions: tuple[WholeState, ...] = ()
-    """Restore points with other versions of the specified objects, which are too unlikely to justify prompting the user."""
+    """Restore points that contain other versions of the specified objects. They are listed without a prompt, because
+    the user is unlikely to want them.
+    """
     unsearched: str = ""
     """The reason the search for other versions stopped early."""
     is_after_last_backup: bool = False

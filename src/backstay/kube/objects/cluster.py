@@ -202,11 +202,10 @@ class Objects(Closing):
     def seek(
         self, namespaces: Collection[str] | None = None, is_wanted: Callable[[Resource], bool] = lambda resource: True
     ) -> Seek:
-        """Return a `Selection.seek` function that skips objects in other namespaces and objects of known resources that
-        `is_wanted` rejects.
+        """Return a `Selection.seek` function that skips unwanted keys.
 
-        The namespace filter does not skip cluster-scoped objects. A source may ignore the hint, so the caller must
-        still filter the results.
+        It skips the known resources that `is_wanted` rejects, and namespaced objects outside `namespaces`. A source may
+        ignore the hint, so the caller must still filter the results.
         """
         return KeyRanges(self.layout.prefixes, lambda: self._defined, is_wanted, namespaces).seek
 

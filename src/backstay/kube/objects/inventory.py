@@ -29,7 +29,8 @@ class Inventory:
     def has(self, resources: Collection[str], namespace: str | None) -> bool:
         """Check whether `namespace` contains an object of one of the given resources.
 
-        An empty `resources` matches any resource, and a `namespace` of None matches any namespace.
+        An empty `resources` matches any resource, and a `namespace` of None matches any namespace. Cluster-scoped
+        objects match every namespace.
         """
         return any(
             (not resources or resource in resources) and (namespace is None or namespace in (scope, ""))

@@ -53,8 +53,8 @@ class KeyRanges:
         starts = sorted([*directories, *(f"{prefix}/".encode() for prefix in layout.prefixes)])
         bounds: list[bytes] = []
         for directory, (resource, prefix) in sorted(directories.items()):
-            # Do not skip a directory that contains another resource's directory or is under two prefixes, because it
-            # may hold objects of another resource.
+            # Never skip a directory that may hold objects of another resource. This is the case if it contains another
+            # resource's directory or is under two prefixes.
             contained = bisect_left(starts, after_prefix(directory)) - bisect_left(starts, directory)
             below = sum(directory.startswith(f"{each}/".encode()) for each in layout.prefixes)
             if contained == below == 1:

@@ -150,8 +150,10 @@ class Evidence:
         return self._lowest is not None and self._youngest(name) <= self._lowest
 
     def _since_of(self, name: str) -> dict[int, tuple[Release, str]] | None:
-        """Map each field number of a message to the release that introduced the field and its nested message type
-        (empty if there is none).
+        """Return a mapping from each field number of a message to the release that introduced the field and the name of
+        its nested message type.
+
+        The type name is empty if the field does not contain a message. Return None if the message is unknown.
         """
         if name not in self._since:
             message = self._table.find(name)

@@ -68,7 +68,9 @@ def moments_around(objects: Objects, revisions: Iterable[Revision]) -> dict[Revi
 
 
 def _records_around(objects: Objects, selection: Selection, revision: Revision) -> Iterator[Record]:
-    """Return the key-value records in `selection`, starting no later than the last put at or before `revision`."""
+    """Return the key-value records in `selection`. Old records may be skipped, but the last put at or before `revision`
+    is always included.
+    """
     source = objects.source
     first = Revision(max(revision - _NEARBY_REVISIONS, source.compact_revision + 1))
     if FIRST < first <= revision:

@@ -141,8 +141,8 @@ def _records(objects: Objects) -> tuple[Iterable[tuple[Entry, int]], Iterable[tu
 def _records_in_one_pass(
     source: RepositorySource, at: Revision
 ) -> tuple[Iterable[tuple[Entry, int]], Iterable[tuple[bytes, int]]]:
-    """Return the live and superseded record sizes of a backup in a single pass, which is possible because a backup
-    groups its records by key.
+    """Return the sizes of the live and superseded records of a backup. A single pass is enough, because a backup groups
+    its records by key.
     """
     superseded: list[tuple[bytes, int]] = []
 

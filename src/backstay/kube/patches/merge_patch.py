@@ -1,8 +1,9 @@
 """JSON Merge Patch (RFC 7386): maps are merged, null removes a field, and any other value replaces the field.
 
 As in kustomize, patches for built-in types are strategic merge patches, so lists such as `containers` are merged
-element by element instead of being replaced. Elements from the patch are placed first. `$patch: delete` removes an
-element or map, and `$patch: replace` replaces the enclosing map or list.
+element by element instead of being replaced. Elements from the patch are placed first, except that existing ports and
+topology spread constraints keep their position. `$patch: delete` removes an element or map, and `$patch: replace`
+replaces the enclosing map or list.
 """
 
 import copy

@@ -49,8 +49,10 @@ _OLD_OCTAL = re.compile(r"[-+]?0[0-7]+")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Target:
-    """A selector for the objects to patch. `patterns` must match the entire name, and `selectors` is keyed by `labels`
-    or `annotations`.
+    """A selector for the objects to patch.
+
+    Each regular expression in `patterns` must match the entire value of its field, such as the kind or name.
+    `selectors` contains the selectors for `labels` and `annotations`.
     """
 
     patterns: Mapping[str, re.Pattern[str]]

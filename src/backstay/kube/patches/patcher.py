@@ -36,8 +36,9 @@ class Patcher:
     ) -> JsonObject:
         """Patch an object that the user selected, and record which patches matched.
 
-        If `is_revision` is set, only patches whose target specifies a kind are applied. If `obj` is the exported form
-        of `stored`, a patch may also remove or replace fields that exist only in `stored`.
+        If `is_revision` is set, the object is a rollout revision, and a patch applies only if its target specifies a
+        kind. If `obj` is the exported form of `stored`, a patch may also remove or replace fields that exist only in
+        `stored`.
         """
         patches = [
             patch for patch in self._targeting(identity, obj) if not is_revision or "kind" in patch.target.patterns

@@ -8,8 +8,8 @@ folded after column 80, and numbers use Go's format:
       - kubernetes
       name: web
 
-As an exception, this module preserves U+0085, which occurs in text converted from other encodings, whereas kubectl
-replaces it with a space.
+There are two exceptions, in which kubectl's output would change the data. This module quotes the key `<<`, and it
+preserves U+0085, which kubectl replaces with a space. U+0085 occurs in text that was converted from other encodings.
 """
 
 import functools

@@ -1,8 +1,8 @@
 """Authorisation rules for the read-only API, and the access reviews that clients such as `kubectl auth can-i` and k9s
 use to query them.
 
-When Secret values are hidden, a request for a Secret is denied instead of returning an emptied Secret, which a user
-might apply to a cluster.
+When Secret values are hidden, a request for a complete Secret is denied. Returning the Secret without its values would
+be dangerous, because a user might apply it to a cluster.
 """
 
 import json
@@ -38,8 +38,9 @@ SECRETS_HIDDEN = (
     "its releases), start `backstay kube shell` with --show-secrets"
 )
 NOT_MISSING = "Secrets are hidden without --show-secrets, so they may appear to be missing"
-"""A warning that accompanies denied Secret requests, because `kubectl describe` ignores the denial and reports the
-Secret as "not found", but does print warnings.
+"""A warning that accompanies denied requests for Secrets.
+
+`kubectl describe` ignores the denial and reports the Secret as "not found", but it does print warnings.
 """
 _NO_LOGS = "logs are not available from a backup because they are stored on the nodes, not in etcd"
 _NOTHING_RUNS = "this is a backup, so there is no running container or node to connect to"

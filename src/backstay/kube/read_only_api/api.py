@@ -48,8 +48,10 @@ class Answer(NamedTuple):
 
 
 class Watch(NamedTuple):
-    """The response to a watch request: the initial events, after which the connection stays idle for `seconds`, or
-    until the client disconnects if `seconds` is 0.
+    """The response to a watch request.
+
+    After the initial events are sent, the connection stays idle for `seconds`. If `seconds` is 0, it stays open until
+    the client disconnects.
     """
 
     events: Sequence[JsonObject]

@@ -63,7 +63,8 @@ class Endpoint(NamedTuple):
 async def serving(api: Api, private_directory: Path, now: datetime) -> AsyncIterator[Endpoint]:
     """Serve `api` on a free port for the duration of the context.
 
-    The TLS key is written temporarily to `private_directory`. I/O errors there are converted by `translated`.
+    The TLS key is written temporarily to `private_directory`. An I/O error while doing so is raised as a backstay
+    error.
     """
     tls, certificate = _tls(private_directory, now)
     token, numbers = secrets.token_urlsafe(32), itertools.count(1)

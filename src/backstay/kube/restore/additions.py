@@ -134,8 +134,10 @@ class Additions:
                 addition.is_pruned = not addition.why
 
     def add_dependents(self, plan: Plan) -> None:
-        """Add the objects that Kubernetes will delete along with the pruned objects to the plan, so that they are also
-        displayed and saved.
+        """Add the dependents of pruned objects to the plan, so that they are also displayed and saved.
+
+        Kubernetes deletes these dependents along with the pruned objects. Dependents that a controller creates are
+        omitted, unless they may hold data or are rollout revisions.
         """
         listed = {addition.reference: addition for addition in plan.added}
         for obj in self._cascade.taken(plan.pruned):

@@ -28,8 +28,8 @@ class Backend(NamedTuple):
 
 
 def failed_backend(api: ApiServer, text: str, api_version: str = "") -> Backend | None:
-    """Identify the unreachable backend from the API server's error message `said`, falling back to the aggregated API
-    for `api_version`.
+    """Identify the unreachable backend from the API server's error message `text`, falling back to the aggregated API
+    for `api_version`. Return None if the backend cannot be identified.
     """
     with suppress(errors.ApiForbidden, TypeUnavailable):
         if found := _ADMISSION.search(text):

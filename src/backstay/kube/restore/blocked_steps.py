@@ -21,7 +21,9 @@ def waiting_text(blocker: Step) -> str:
 
 
 def settle_exclusions(plan: Plan, stays_missing: Callable[[Reference], bool]) -> None:
-    """Skip the objects that require an excluded object, and warn about those that only refer to one."""
+    """Handle objects that refer to a missing, excluded object. They are skipped if they cannot be restored without it,
+    and otherwise cause a warning.
+    """
     users: dict[Reference, Step] = {}
     for step in (step for step in plan.steps if step.may_be_created or (step.is_awaited and step.is_expected)):
         if lacking := next(filter(stays_missing, requirements(step)), None):
@@ -39,8 +41,9 @@ def settle_exclusions(plan: Plan, stays_missing: Callable[[Reference], bool]) ->
 
 
 def settle_unreadable(plan: Plan, living: Living) -> None:
-    """Skip custom resources that may own a missing object that cannot be decoded, because their Kubernetes operator
-    would replace it with a new one.
+    """Skip the custom resources that may be the owner of a missing, undecodable object.
+
+    If such a resource were restored, its Kubernetes operator would replace the undecodable object with a new one.
     """
     lost = {
         step.identity.namespace: step.reference
@@ -74,8 +77,8 @@ def hold_back_blocked(plan: Plan) -> None:
 def hold_back_for_finalizers(plan: Plan, held: Sequence[Obstacle]) -> None:
     """Remove the objects that are blocked by finalizers from the plan, and defer all workloads.
 
-    A workload may be the finalizer's missing controller, which would immediately delete the resources that the
-    terminating objects represent.
+    One of the workloads may be the missing controller for a finalizer. If it were restored, it would immediately delete
+    the resources that belong to the terminating objects.
     """
     reasons = {obstacle.reference: f"blocked by {', '.join(foreign_finalizers(obstacle.living))}" for obstacle in held}
     reasons |= {Reference.to(one.container): f"it is waiting for {one.reference}" for one in held if one.container}
@@ -93,7 +96,7 @@ def hold_back_for_finalizers(plan: Plan, held: Sequence[Obstacle]) -> None:
 
 
 def drop_unused_revisions(plan: Plan) -> None:
-    """Remove the rollout revisions of workloads that will not be restored from the plan."""
+    """Skip the rollout revisions whose workloads will not be restored."""
     staying = {step.reference for step in plan.steps if step.action is Action.CONFLICT or step.problem}
     for step in plan.of(Action.CREATE):
         if step.creator is Creator.HISTORY and any(owner in staying for _, owner in step.owners):
@@ -115,8 +118,10 @@ def drop_surplus_pods(plan: Plan) -> None:
 
 
 def fail_dependents(plan: Plan) -> None:
-    """Mark an object as failed if its owner or namespace could not be restored, so that it cannot be linked or
-    recreated by a controller.
+    """Mark the objects whose owner or namespace could not be restored as failed.
+
+    This applies to objects that still have to be linked to their owners, and to objects that a controller was expected
+    to recreate.
     """
     absent = {step.reference: step for step in plan.steps if step.problem and step.was_missing and not step.is_created}
     for step in plan.steps:

@@ -96,7 +96,7 @@ class Claims:
         return name not in self._coming or is_same_disk(self._coming[name], self._volumes.stored(old))
 
     def _without_volume(self, claim: Step, old: str, otherwise: Fate) -> tuple[Fate, str]:
-        """Predict the outcome for a PVC that does not specify a volume, so that Kubernetes chooses one."""
+        """Predict the outcome for a PVC that does not specify a volume and therefore lets Kubernetes choose one."""
         living = (volume for volume in self._volumes.listed or () if not is_terminating(volume))
         unbound = [
             volume for volume in (*living, *self._coming.values()) if not text(volume, "spec", "claimRef", "uid")

@@ -81,8 +81,8 @@ def differences(
 
 
 def without_completions(identity: Identity, fields: tuple[FieldChange, ...]) -> tuple[FieldChange, ...]:
-    """Filter out the differences in a patched object that the API server causes by assigning addresses and normalising
-    empty maps.
+    """Filter out the differences that the API server itself introduces in a patched object, such as assigned addresses
+    and normalised empty maps.
     """
     if not is_of_kubernetes(identity.group):
         return fields
@@ -107,11 +107,11 @@ def is_unfinished(living: JsonObject) -> bool:
 
 
 def is_recreation(stored: JsonObject, living: JsonObject) -> bool:
-    """Check whether `living` is a replacement for `stored`, such as one created by an earlier restore, and has not been
-    adopted by another controller.
+    """Check whether `living` is a replacement for `stored` and has not been adopted by another controller. For example,
+    an earlier restore may have created it.
 
-    A replacement keeps the dependencies and owners of `stored`. Otherwise, rerunning the command would overlook the
-    objects that the first attempt could not restore, and exit with status 0.
+    A replacement is treated as having the same dependencies and owners as `stored`. Otherwise, rerunning the command
+    would overlook the objects that the first attempt could not restore, and exit with status 0.
     """
     before, now = (
         (text(owner, "kind"), text(owner, "name")) for owner in (controller_of(stored), controller_of(living))
@@ -121,11 +121,11 @@ def is_recreation(stored: JsonObject, living: JsonObject) -> bool:
 
 
 def has_come_back(needed: KubernetesObject | None, living: JsonObject, context: ExportContext) -> bool:
-    """Check whether a dependency may have been recreated by an earlier restore, so that its own dependencies may still
-    be missing.
+    """Check whether a dependency may have been recreated by an earlier restore, in which case its own dependencies may
+    still be missing.
 
-    Cluster-scoped objects such as classes, ClusterRoles and CRDs are ignored, because another cluster can have its own
-    identical versions.
+    Apart from namespaces, built-in cluster-scoped objects such as classes, ClusterRoles and CRDs are ignored, because
+    another cluster can have its own identical versions.
     """
     if needed is None or needed.json is None or not is_recreation(needed.json, living):
         return False

@@ -1,5 +1,7 @@
-"""Limit the side effects of objects that are restored only as dependencies, and find the dependencies that will still
-be missing after a restore.
+"""Handle the dependencies of restored objects.
+
+This module limits the side effects of objects that are restored only as dependencies. It also finds the dependencies
+that will still be missing after the restore.
 """
 
 from collections.abc import Callable, Iterator
@@ -47,7 +49,7 @@ _NOT_AGGREGATED = (
 
 
 class Confinement:
-    """A filter that prevents an object that is restored only as a dependency from affecting unrelated objects."""
+    """A filter for objects that are restored only as dependencies. It prevents them from affecting unrelated objects."""
 
     def __init__(self, objects: Objects, living: Living, served: Served) -> None:
         self._objects, self._living, self._served = objects, living, served
@@ -203,10 +205,10 @@ class Lacks:
                 yield Lack(secret, step.reference, _NOWHERE, "")
 
     def _bindings(self, written: list[Step]) -> Iterator[Lack]:
-        """Yield the missing role bindings, in any namespace, of the ServiceAccounts that are restored or that restored
-        workloads use.
+        """Yield the missing role bindings of ServiceAccounts, searching all namespaces.
 
-        These bindings are not restored automatically because they may also grant permissions to other subjects.
+        A ServiceAccount is considered if it is restored or if a restored workload uses it. These bindings are not
+        restored automatically because they may also grant permissions to other subjects.
         """
         users = {
             step.reference: step.reference for step in written if step.identity.group_resource == "serviceaccounts"

@@ -18,7 +18,9 @@ _UID = re.compile(r"(?<![\w-])[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}(?![\w-
 
 
 def note_former_uids(steps: Iterable[Step]) -> None:
-    """Set `former_uids` on each step to the restored objects whose old UIDs the step's object contains."""
+    """Find the old UIDs of restored objects in the body of each step, and record the corresponding objects in the
+    step's `former_uids`.
+    """
     created = list(steps)
     by_uid: dict[str, Reference] = {
         text(creation.stored, "metadata", "uid"): creation.reference for creation in created

@@ -29,7 +29,8 @@ _SELECT_ALL = "select all of its objects and add --prune and --overwrite"
 def keep_releases_whole(plan: Plan, objects: Objects, living: Living, helm_options: Command) -> None:
     """Remove partial Helm rollbacks from `plan` and populate `plan.helm_advice`.
 
-    Raise `ApiForbidden` if the plan modifies a release whose release records cannot be listed.
+    If the plan overwrites or prunes objects of a release, its release records must be listed. Raise `ApiForbidden` or
+    `TypeUnavailable` if that fails.
     """
     replaced = [step.stored for step in plan.of(Action.OVERWRITE, Action.CONFLICT)]
     replaced += [step.stored for step in plan.of(Action.CREATE) if revision_of(step.stored)]
@@ -130,7 +131,7 @@ def _names(manifest: JsonObject, identity: Identity, release: HelmRelease) -> bo
 
 
 def _removed_by_upgrade(release: HelmRelease, steps: list[Step], record: JsonObject) -> list[Step]:
-    """Return the steps that would create objects that are not part of the current Helm revision. A Helm 3 rollback
+    """Return the steps that would create objects that the current Helm revision does not include. A Helm 3 rollback
     fails if any of these objects exist.
     """
     if (manifests := manifests_of(record)) is None:

@@ -1,7 +1,7 @@
 """Repair the UID references between objects and their owners, and between PersistentVolumes and their PVCs.
 
-A restored object gets a new UID, so an object that refers to it must be patched if it survived the deletion or was
-restored first.
+A restored object gets a new UID. Objects that survived the deletion, or that were restored earlier, must therefore be
+patched to refer to the new UID.
 """
 
 from collections.abc import Callable, Container

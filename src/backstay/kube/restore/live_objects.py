@@ -24,8 +24,8 @@ from backstay.kube.values import Identity, JsonObject, KubernetesObject
 _Name = tuple[str, str]
 _Type = tuple[str, str]
 _MOST_FAILED_READS = 5
-"""The number of failed reads after which the remaining objects of a type are not requested, because each failure can
-take as long as a webhook timeout.
+"""The maximum number of failed reads for one type. The remaining objects are then not requested, because each failure
+can take as long as a webhook timeout.
 """
 
 

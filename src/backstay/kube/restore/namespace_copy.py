@@ -119,9 +119,10 @@ def copy_namespace(objects: Objects, old: str, new: str, excluded: Excluded) -> 
 
 
 def _pointing_into(objects: Objects, old: str, new: str) -> Iterator[tuple[Reference, list[str]]]:
-    """Yield the cluster-scoped objects and the objects in other namespaces that refer to the namespace `old`.
+    """Yield the objects outside the namespace `old` that refer to it, each with the referring fields.
 
-    Pods and rollout revisions are skipped because they duplicate the references of their workloads.
+    PersistentVolumes are skipped. Pods and rollout revisions are also skipped, because they duplicate the references of
+    their workloads.
     """
     keys = {
         head.key
@@ -211,7 +212,8 @@ def _untrack(identity: Identity, obj: JsonObject) -> list[str]:
     application.
 
     Objects with an owner keep the label, because Argo CD does not prune them and workloads use the label to select
-    their pods and revisions.
+    their pods and revisions. Standalone pods also keep it, because Services may select on it, and a note about them is
+    returned.
     """
     labels = mapping(obj, "metadata", "labels")
     if gitops.INSTANCE_LABEL not in labels or mappings(obj, "metadata", "ownerReferences"):

@@ -194,8 +194,9 @@ class Writer:
         return self._api.call("POST", endpoint.path(step.identity.namespace) + _first_query(step), body)
 
     def _continue_with_existing(self, step: Step, endpoint: Endpoint, uids: Mapping[str, str]) -> None:
-        """Continue a step whose object already exists, either because the response to an earlier create request was
-        lost or because another client created it.
+        """Continue a step whose object already exists.
+
+        Either the response to an earlier create request was lost, or another client created the object.
         """
         found = self._read(step, endpoint)
         if found is None:
@@ -223,7 +224,10 @@ class Writer:
         self._remember(step, found)
 
     def _complete_successor(self, step: Step, endpoint: Endpoint, found: JsonObject, uids: Mapping[str, str]) -> None:
-        """Update an object to match the source after a controller recreated it in place of one that the restore removed."""
+        """Update a recreated object to match the source.
+
+        This is needed if the restore removed a blocking object and a controller immediately created a new one.
+        """
         step.living = found
         step.is_created = True
         if self._judge(step, found).fields:

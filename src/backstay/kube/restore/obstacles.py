@@ -78,8 +78,8 @@ class ObstacleSearch:
         return found
 
     def volumes_behind(self, obstacles: Sequence[Obstacle]) -> Iterator[str]:
-        """Yield the volumes whose disks would be deleted once `obstacles` stop blocking the deletion of their
-        namespaces, including volumes outside the selection.
+        """Yield the volumes whose disks would be deleted once `obstacles` no longer block the deletion of their
+        namespaces. Volumes outside the selection are included.
         """
         namespaces = {obstacle.identity.namespace for obstacle in obstacles if obstacle.holds_namespace}
         for claim in (claim for namespace in namespaces for claim in self._living.of_kind(_CLAIM, namespace)):
@@ -155,7 +155,7 @@ class ObstacleSearch:
     def _cautions(self, step: Step, plan: Plan) -> Iterator[str]:
         """Yield the checks that the user must make before the object is replaced.
 
-        An object that requires the user's confirmation to be overwritten also requires it to be deleted.
+        If overwriting an object would require the user's confirmation, deleting it does too.
         """
         if step.stops_replicas:
             yield "check that the replicas added since the backup can be stopped safely"
@@ -237,10 +237,10 @@ class ObstacleSearch:
 
 
 def hold_outgrown_claims(obstacles: Sequence[Obstacle]) -> None:
-    """Allow a PVC to be replaced only together with its StatefulSet if the StatefulSet now requests more storage than
-    the original volume has.
+    """Prevent a PVC from being replaced on its own if its StatefulSet now requests more storage than the original
+    volume has.
 
-    This applies even if the user allowed the PVC to be replaced.
+    Such a PVC can only be replaced together with the StatefulSet, even if the user allowed the PVC to be replaced.
     """
     others = {obstacle.reference: obstacle for obstacle in obstacles}
     for claim in obstacles:

@@ -22,7 +22,10 @@ _OF_CONTROLLERS = ("replicasets", "controllerrevisions", "endpointslices", "node
 
 
 def absent_objects(objects: Objects, living: Living) -> Iterator[KubernetesObject]:
-    """Yield the objects in a source that are missing from the live cluster, without decoding the others."""
+    """Yield the objects in a source that are missing from the live cluster, without decoding the others.
+
+    Transient objects such as Events, and the types in `_OF_CONTROLLERS`, are not checked.
+    """
 
     def matters(group: str, resource: str) -> bool:
         return not is_record(group, resource) and resource not in _OF_CONTROLLERS
@@ -69,8 +72,9 @@ def uncovered(objects: Sequence[KubernetesObject], named: Sequence[KubernetesObj
 def with_commands(
     missing: list[KubernetesObject], restore: Command, revoked: Set[Reference], *, is_same_accident: bool
 ) -> OtherLosses:
-    """Describe the `missing` objects with the commands that restore them: one for the ordinary objects, and a separate
-    one for each object that could grant access.
+    """Describe the `missing` objects and the commands that restore them.
+
+    One command restores all ordinary objects. Each object that could grant access gets a separate command.
     """
     ordinary = [obj for obj in missing if not requires_name(obj.identity) and Reference.to(obj.identity) not in revoked]
     withheld = uncovered(missing, ordinary)

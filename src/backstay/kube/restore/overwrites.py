@@ -57,8 +57,8 @@ def offered_overwrites(plan: Plan, *, knows_accident: bool) -> list[Step]:
 def may_be_overwritten(step: Step) -> bool:
     """Check whether a conflict can be resolved by an update without discarding later changes.
 
-    Reducing replicas or restoring an older CRD, which could remove fields from existing objects, is allowed only if the
-    user specifies the object by name.
+    Return False for an update that would reduce the replica count, and for a CRD, because an older version could remove
+    fields from existing objects. The user must specify such objects by name.
     """
     is_updatable = step.action is Action.CONFLICT and bool(step.living) and not step.fixed_fields
     needs_decision = step.identity.kind == "CustomResourceDefinition" or step.stops_replicas
@@ -70,8 +70,9 @@ def _is_same_object(step: Step) -> bool:
 
 
 def _is_lost(step: Step) -> bool:
-    """Check whether the object was replaced by a new one that either differs in immutable fields or has not been edited
-    since its creation.
+    """Check whether the object was replaced by a new one that does not contain later work.
+
+    This is the case if the new object has not been edited since its creation, or if it differs in immutable fields.
     """
     living = step.living or {}
     return is_recreation(step.stored, living) and (bool(step.fixed_fields) or not is_edited_since_creation(living))

@@ -53,8 +53,8 @@ class Ownership:
                     break
 
     def unfinished_relatives(self, steps: Mapping[Reference, Step]) -> Iterator[KubernetesObject]:
-        """Yield the owners of the selected objects, and those owners' other dependents, if an interrupted restore left
-        them unfinished.
+        """Yield the related objects that an interrupted restore left unfinished. These are the owners of the selected
+        objects and the other dependents of those owners.
         """
         ancestors: dict[Reference, KubernetesObject] = {}
         waiting = [owner for step in steps.values() if step.was_deleted for _, owner in step.owners]

@@ -87,8 +87,8 @@ class PatchReview:
         return answer
 
     def _dropped(self, step: Step, answer: Answer) -> str:
-        """Report the patched fields that the API server dropped as unknown. Empty values are ignored because they are
-        also dropped from known fields.
+        """Return a message that lists the patched fields that the API server dropped as unknown. Empty values are
+        ignored, because the API server also drops them from known fields.
         """
         patched = tuple(change.path for change in step.patched_fields if not change.path.startswith("status"))
         return ", ".join(

@@ -126,7 +126,8 @@ def _release(api: ApiServer, obstacle: Obstacle, *, has_dependents: bool) -> Non
 def _without(backend: Backend) -> str:
     """Return advice for proceeding without an unreachable webhook.
 
-    Its backend should not be started, because it is often the same controller whose finalizer cleanup must not run.
+    The webhook's backend should not be started. It is often the controller that handles the finalizer, and that
+    controller's cleanup must not run.
     """
     return advice(
         "{} is not responding. Do not start its backend, because the backend might then run the finalizer's cleanup "

@@ -258,8 +258,8 @@ class Planner:
             self._consider(obj, is_dependency=is_dependency)
 
     def _add_unselected(self) -> None:
-        """Add skipped steps for the objects that are omitted from a copied namespace, and for objects that the user
-        specified but another option filters out.
+        """Add a skipped step for each object that is omitted from a copied namespace. Do the same for objects that the
+        user specified by name but that another option filters out.
         """
         for obj, why in self._wanted.not_copied:
             if self._wanted.selects(obj):

@@ -1,7 +1,8 @@
-"""Finds the objects outside a selection that selected objects refer to.
+"""Find the objects outside a selection that selected objects refer to.
 
-The planner adds what built-in kinds need and what any object owns. Custom resources declare neither, so their references are
-recognised by the Kubernetes API conventions: a field such as `resourceRef` with a `name`, or one such as `gatewayClassName`.
+The planner already adds the dependencies of built-in kinds and the dependents of any owner. The references in custom
+resources are not declared, so this module recognises them by the Kubernetes API conventions. Examples are a
+`resourceRef` field that contains a `name`, and a field such as `gatewayClassName`.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -42,7 +43,8 @@ class _Mention(NamedTuple):
 def referred_objects(selected: Iterable[JsonObject], candidates: Sequence[KubernetesObject]) -> list[KubernetesObject]:
     """Return the `candidates` that a selected object refers to, directly or through another candidate.
 
-    Namespaces and CRDs are not returned, because selecting one would also select all of its objects.
+    Namespaces and CRDs are not returned, because selecting one would also select all of its objects. Objects that must
+    be specified by name (see `requires_name`) are also omitted.
     """
     unrelated = [obj for obj in candidates if obj.identity.kind not in CONTAINERS and not requires_name(obj.identity)]
     related: list[KubernetesObject] = []

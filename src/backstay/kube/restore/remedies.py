@@ -88,7 +88,8 @@ class Remedies:
     def _is_asked_for(self, step: Step) -> bool:
         """Check whether the user explicitly requested the object.
 
-        Specifying a type does not request the objects of that type that controllers have replaced.
+        If the user specified only its type, the object does not count as requested if a controller or the API server
+        would recreate it.
         """
         is_replaced = step.creator not in (Creator.NOBODY, Creator.NOT_NEEDED)
         return step.is_named or (step.identity.group_resource in self._wanted.named_types and not is_replaced)

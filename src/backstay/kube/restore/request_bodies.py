@@ -3,7 +3,8 @@
 A body contains the fields that a user would write, plus the following, which an export omits:
 
 * Annotations: the last-applied configuration, workload revisions, and PVC and volume binding details.
-* All finalizers, because a controller that is not running cannot add its finalizer again.
+* All finalizers, because a controller that is not running cannot add its finalizer again. This applies only in the
+  original cluster, and not to pods or to objects that were terminating.
 * Owner references with the owners' new UIDs, so that cascading deletion still works.
 * `managedFields`, so that a deployment tool's next apply does not conflict.
 """
@@ -64,8 +65,8 @@ def body(identity: Identity, stored: JsonObject, context: ExportContext) -> Json
 
 
 def restored_status(identity: Identity, stored: JsonObject, living: JsonObject) -> Any:
-    """Return the status to restore on a recreated object, or None if its controller must compute the status, as for a
-    VolumeSnapshot.
+    """Return the status to restore on a recreated object, or None if a controller must compute it. Controllers compute
+    the status of built-in kinds and VolumeSnapshots.
     """
     if identity.group_resource == CONTENTS:
         return {"snapshotHandle": handle_of(stored)}
@@ -110,7 +111,9 @@ def replacement(identity: Identity, made: JsonObject, living: JsonObject) -> Jso
 
 
 def _with_images(living: JsonObject, wanted: JsonObject) -> JsonObject:
-    """Return a running pod's spec with the container images from `wanted`, which are the only part that an overwrite reverts."""
+    """Return a running pod's spec with the container images from `wanted`. The images are the only part of a pod spec
+    that an overwrite can revert.
+    """
     spec = dict(living)
     for field in living.keys() & {"containers", "initContainers"}:
         images = {text(container, "name"): text(container, "image") for container in mappings(wanted, field)}

@@ -196,8 +196,8 @@ class Restore:
     def offered_overwrites(self, plan: Plan) -> list[Step]:
         """Return the conflicts to suggest overwriting.
 
-        No overwrites are suggested for a different cluster or a copied namespace, which have their own objects, or when
-        patches are given, because an overwrite would apply them.
+        No overwrites are suggested for a different cluster or a copied namespace, because these have their own objects.
+        They are also not suggested if patches are given, because an overwrite would apply the patches.
         """
         if self._is_other_cluster or self._wanted.patches or self._wanted.copied_from:
             return []
@@ -288,8 +288,8 @@ class Restore:
         end_deletions(
             self._api, self._served, plan, wait_seconds=self._wait_seconds, finalizer_seconds=self._finalizer_seconds
         )
-        # Use a short timeout if there are no other writes, because the restore then cannot make an unavailable type
-        # available.
+        # Use a short timeout if there are no other writes, because the restore then does nothing that could bring an
+        # unavailable type back.
         seconds = self._wait_seconds if plan.writing else min(self._wait_seconds, WAIT_SECONDS)
         write([step for step in plan.attempted if not step.lacks_only_links], seconds)
         for step in plan.of(Action.CONFLICT):
@@ -343,8 +343,8 @@ class Restore:
         return without_leftovers(list(filter(is_lost, wanted)), namespaces_being_deleted(self._objects))
 
     def find_other_losses(self, plan: Plan, accident: LostObjects | None, command: Command) -> None:
-        """Set `plan.other_losses` to the objects from the incident that are still missing, or from the whole source if
-        `accident` is None.
+        """Set `plan.other_losses` to the objects from the incident that are still missing. If `accident` is None, the
+        whole source is searched instead.
 
         `command` is the restore command for the restore point that contains these objects.
         """

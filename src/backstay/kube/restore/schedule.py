@@ -169,9 +169,10 @@ def requirements(step: Step) -> Iterator[Reference]:
 def _depends_on(step: Step, used: Step) -> bool:
     """Check whether `used` must exist before the step's object is created.
 
-    A StatefulSet would otherwise create an empty PVC, and a pod is rejected without its ServiceAccount. As an
-    exception, a StatefulSet that is being replaced does not wait for its PVCs to be replaced, because the existing
-    StatefulSet would recreate them from a template that may not fit the original volumes.
+    A StatefulSet would otherwise create an empty PVC, and a pod is rejected without its ServiceAccount.
+
+    There is one exception: if a StatefulSet and its PVCs are both being replaced, the StatefulSet does not wait. The
+    existing StatefulSet would otherwise recreate the PVCs from its template, which may not fit the original volumes.
     """
     obstacles = [each.obstacle.kind for each in (step, used) if each.obstacle is not None]
     if obstacles == [ObstacleKind.FIXED_FIELD, ObstacleKind.NEW_CLAIM]:

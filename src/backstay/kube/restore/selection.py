@@ -53,7 +53,10 @@ class Wanted:
     """
 
     def selects(self, obj: KubernetesObject) -> bool:
-        """Check whether an object matches the type and label filters and is not excluded. The namespace is not checked."""
+        """Check whether an object matches the type and label filters and is not excluded.
+
+        The namespace is not checked. The result is always False if the user selected individual objects (`keys`).
+        """
         types = {resource.group_resource for resource in self.resources}
         has_labels = self.labels is None or self.labels.fits(mapping(obj.json, "metadata", "labels"))
         has_type = not self.keys and (not types or obj.identity.group_resource in types)

@@ -26,12 +26,12 @@ class Action(Enum):
 
     CREATE = "create"
     FINISH = "finish"
-    """The object exists but is incomplete, because an earlier restore was interrupted or another client recreated it
-    without some fields.
+    """The object exists but is incomplete. An earlier restore was interrupted, another client recreated the object
+    without some fields, or it must be relinked to its owner or PVC.
     """
     OVERWRITE = "overwrite"
     CONFLICT = "conflict"
-    """The object is not written, because the cluster has a different object with the same name or its address is in use."""
+    """The object is not written, because the live object differs from the source or because a requested address is in use."""
     KEEP = "keep"
     """The live object already matches the source."""
     LEAVE = "leave"
@@ -224,8 +224,8 @@ class Step:
     volume: str = ""
     """The volume to which the PVC must be bound for the predicted `fate` to hold."""
     unretained: str = ""
-    """The PersistentVolume or VolumeSnapshotContent (as TYPE/NAME) in the original cluster whose backed-up policy would
-    delete this object's data.
+    """The PersistentVolume or VolumeSnapshotContent in the original cluster that could delete this object's data, as
+    TYPE/NAME. It is set if the backed-up policy deletes the data.
     """
 
     def leave_out(self, why: str, living: JsonObject | None) -> None:
@@ -305,8 +305,8 @@ class Step:
 
     @property
     def lasting_differences(self) -> list[str]:
-        """The fields of a restored object that still differ from the source, excluding its status and address changes
-        that were already reported.
+        """The fields of a restored object that still differ from the source. The status is ignored, as are address
+        changes that were already reported.
         """
         is_readdressed = self.identity.group_resource == "services" and bool(self.why)
         paths = [change.path for change in self.fields if self.is_done and not change.path.startswith("status")]
@@ -345,8 +345,8 @@ class Lack(NamedTuple):
     why: str
     remedy: str
     is_revoked: bool = False
-    """Whether the dependency is a selected role binding for a restored workload's ServiceAccount that is withheld
-    because it was deleted before the incident.
+    """Whether the dependency is a role binding that is withheld because it was deleted before the incident. The binding
+    is in the selection and applies to the ServiceAccount of a restored workload.
     """
 
 
@@ -374,9 +374,13 @@ class Plan:
     next_command: str = ""
     """The suggested command that repeats the restore and replaces the blocking objects."""
     outside: list[Step] = field(default_factory=list)
-    """The steps that would restore unselected objects that were lost in the same incident and that selected objects refer to."""
+    """The steps for related objects outside the selection. These objects were lost in the same incident, and selected
+    objects refer to them.
+    """
     unrelated: list[KubernetesObject] = field(default_factory=list)
-    """The objects that were deleted at about the same time, but that no selected object needs, owns or refers to."""
+    """The objects that were deleted at about the same time but are unrelated to the selection. No selected object
+    needs, owns or refers to them.
+    """
     whole_command: str = ""
     """The command that restores the selection together with the related objects in `outside`."""
     is_chosen: bool = False
@@ -435,8 +439,8 @@ class Plan:
 
     @property
     def unretained(self) -> list[str]:
-        """The PersistentVolumes and VolumeSnapshotContents in the original cluster whose policies could delete data
-        that this cluster takes over.
+        """The PersistentVolumes and VolumeSnapshotContents that the original cluster does not retain. Their policies
+        could delete data that this cluster takes over.
         """
         taking = (step for step in self.steps if step.action is not Action.LEAVE)
         return sorted({step.unretained for step in taking} - {""})

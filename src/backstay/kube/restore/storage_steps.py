@@ -44,8 +44,8 @@ _BIND_BY_HAND = (
 class StorageSteps:
     """The planning rules for storage objects.
 
-    `stored` looks up an object in the source. `require` adds an object to the plan and returns its step, or None if it
-    is excluded.
+    `stored` looks up an object in the source. `require` adds an object to the plan and returns its step, or None if the
+    object is excluded or not in the source.
     """
 
     def __init__(

@@ -23,7 +23,9 @@ _BOUND_TO = {
         "VolumeSnapshot",
     ),
 }
-"""For each protection finalizer, the spec field that refers to the object it waits for, and that object's group and kind."""
+"""The object that each protection finalizer waits for. An entry contains the spec field that refers to the object, and
+the object's group and kind.
+"""
 _DEEPEST_OWNER = 5
 
 

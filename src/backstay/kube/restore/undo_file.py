@@ -1,5 +1,6 @@
-"""Save the objects that a restore overwrites or deletes to an undo file, a partial snapshot from which `kube restore`
-can restore them.
+"""Save the objects that a restore overwrites or deletes to an undo file.
+
+The undo file is a partial snapshot, which `kube restore` can use to bring these objects back.
 """
 
 import json

@@ -1,4 +1,6 @@
-"""Decide which objects a restore reports instead of restoring, because they could grant access that the user did not request."""
+"""Decide which objects to withhold from a restore because they could grant access that the user did not request.
+Withheld objects are only listed in the report.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence, Set
 
@@ -55,8 +57,10 @@ class WithheldAccess:
         return False
 
     def justified(self, step: Step, needed: Iterable[Reference]) -> Iterable[Reference]:
-        """Filter the dependencies of `step`. If its object survived the incident, selected dependencies whose access
-        was revoked are dropped.
+        """Filter the dependencies of `step`.
+
+        An object that survived the incident does not justify restoring revoked access. For such an object, the
+        dependencies that are both selected and in `revoked` are dropped.
         """
         if step.was_missing or text(step.living, "metadata", "uid") != text(step.stored, "metadata", "uid"):
             return needed

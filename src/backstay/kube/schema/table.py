@@ -31,7 +31,7 @@ _DIRECTORIES = {
     "flowcontrol.apiserver.k8s.io": "flowcontrol",
     "internal.apiserver.k8s.io": "apiserverinternal",
 }
-"""The protobuf package names of the API groups whose package is not named after the group's first label."""
+"""The protobuf package names that cannot be derived from the first label of the API group, keyed by group."""
 
 
 class Field(NamedTuple):
@@ -63,7 +63,9 @@ class Message(NamedTuple):
         return tuple(_field(word, release) for word in self.words)
 
     def since_of_fields(self) -> dict[int, Release]:
-        """Return the release that introduced each field that is newer than the message, keyed by field number."""
+        """Return the release that introduced each field, keyed by field number. Fields that are as old as the message
+        are omitted.
+        """
         found = {}
         for word in self.words:
             parts = word.split(":")

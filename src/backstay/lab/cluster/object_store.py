@@ -1,8 +1,8 @@
-"""Simulates an API server by reading and writing Kubernetes objects directly in etcd, using the API server's flags,
+"""Simulate an API server by reading and writing Kubernetes objects directly in etcd, using the API server's flags,
 client certificate and encryption configuration.
 
-This module writes JSON, which a real API server can read although it stores built-in kinds as protobuf. The module does
-not apply defaults or run admission control or controllers.
+Objects are written as JSON. A real API server stores built-in kinds as protobuf, but can also read JSON. This module
+does not apply defaults or run admission control or controllers.
 """
 
 import base64
@@ -185,8 +185,10 @@ _BLOCK = 16
 
 
 def sealed(decryption: Decryption | None, group_resource: str, etcd_key: bytes, plain: bytes) -> bytes:
-    """Encrypt a value with the first provider configured for its resource, as the API server does. The value is
-    returned unchanged if that provider is `identity`.
+    """Encrypt a value with the first provider configured for its resource, as the API server does.
+
+    The value is returned unchanged if no provider is configured, or if the first provider has no local key, as with
+    `identity`.
     """
     providers = decryption.providers(group_resource) if decryption is not None else ()
     first = providers[0] if providers else None

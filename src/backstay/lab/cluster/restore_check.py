@@ -30,7 +30,9 @@ _PASSING = (
 
 
 def why_not_on(scene: Scene, wanted: str) -> str:
-    """Return the reason why etcd is not running on the host directory `wanted`, or an empty string if it is."""
+    """Return an empty string if etcd is running on the host directory `wanted` and is responding. Otherwise, return a
+    diagnosis.
+    """
     container = scene.running("etcd")
     if container is None:
         return why_no_etcd(scene)

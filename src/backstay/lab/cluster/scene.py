@@ -129,7 +129,9 @@ class Scene:
 
     @property
     def etcd_directory(self) -> Path | None:
-        """The data directory that the running etcd is actually using, or None if etcd is not running."""
+        """The data directory that the running etcd is actually using, or None if etcd is not running or has no
+        `--data-dir` flag.
+        """
         container = self.running("etcd")
         if container is None:
             return None
@@ -155,7 +157,7 @@ class Scene:
         return next((_message(line) for line in reversed(relevant or lines) if line.strip()), "")
 
     def api_server_status(self) -> int | None:
-        """Return the HTTP status code of the API server's `/readyz` endpoint."""
+        """Return the HTTP status code of the API server's `/readyz` endpoint, or None if the API server does not respond."""
         return readiness(self.settings.ports["api-server"])
 
     # --- waiting ---

@@ -2,8 +2,8 @@
 server would listen on or connect to.
 
 Flags can have the form `--name=value` or `--name value`, or be set through the environment variables that these tools
-read. The lab's shell (`tools/gate.py`) and kubelet use this module before they start a process. It depends only on the
-standard library.
+read. The lab's shell (`tools/launcher.py`) and kubelet use this module before they start a process. It depends only on
+the standard library.
 """
 
 import re

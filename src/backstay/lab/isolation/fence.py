@@ -1,6 +1,6 @@
 """A connection filter that allows processes in a lab to connect only to the lab's own servers.
 
-`__main__` enables the filter when `backstay` runs in a lab, and `tools/gate.py` performs the same check before it
+`__main__` enables the filter when `backstay` runs in a lab, and `tools/launcher.py` performs the same check before it
 starts etcdctl. If the lab has its own network namespace, other servers are unreachable anyway (see `linux_namespaces`).
 This module depends only on the standard library.
 
@@ -60,8 +60,8 @@ def own_ports(directory: str) -> frozenset[int]:
 
 
 def is_own(host: str, port: int, ports: frozenset[int], directory: str) -> bool:
-    """Check whether an address belongs to the lab. The address must be a loopback port that is in `ports` or used by a
-    lab process, or a Unix socket in the lab's directory.
+    """Check whether an address belongs to the lab. A TCP address must be on the loopback interface, and its port must
+    either be in `ports` or have a lab process listening on it. A Unix socket must be inside the lab's directory.
     """
     if port == 0:
         return Path(host).resolve().is_relative_to(Path(directory).parent)

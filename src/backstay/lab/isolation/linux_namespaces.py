@@ -67,8 +67,8 @@ def room_of() -> str:
 
 
 def enter(pid: int, room: str) -> bool:
-    """Join the Linux namespaces of process `pid`, whose network namespace identifier is `room`. Returns False instead
-    of raising an exception on failure.
+    """Join the Linux namespaces of process `pid`. `room` identifies the network namespace of that process. Returns
+    False if the namespaces cannot be joined.
     """
     if room == room_of():
         return True

@@ -1,5 +1,7 @@
-"""Grades the quiz questions that have a `fact` field by reading the correct answer, or the result of the requested
-change, from the running etcd.
+"""Grades quiz questions against the running etcd.
+
+This applies to questions that have a `fact` field. Depending on the question, the module either looks up the correct
+answer or checks that the learner has made the requested change.
 """
 
 from collections.abc import Callable

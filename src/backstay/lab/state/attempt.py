@@ -76,8 +76,8 @@ class Attempt:
             self.began, self.is_running, self.slept = now - self.spent, True, 0.0
 
     def skip_sleep(self, slept: float) -> bool:
-        """Exclude from the elapsed time any period for which the machine was suspended since the last call. Returns
-        True if there was such a period.
+        """Subtract the time that the machine has spent suspended since the last call from the attempt's elapsed time.
+        Returns True if the machine was suspended.
         """
         missed = slept - self.slept
         if missed > 0:
@@ -134,7 +134,7 @@ def write_beat(lab_dir: LabDirectory, beat: Beat) -> None:
 
 
 def read_beat(lab_dir: LabDirectory) -> Beat | None:
-    """Return the supervisor's last heartbeat, or None if no supervisor has run yet."""
+    """Return the supervisor's last heartbeat, or None if the heartbeat file is missing or unreadable."""
     try:
         return Beat(**json.loads((lab_dir.behind / BEAT).read_bytes()))
     except OSError, ValueError, TypeError:

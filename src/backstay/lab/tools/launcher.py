@@ -1,5 +1,5 @@
 """A wrapper that checks commands in the lab's shell before running them. `bin/PROGRAM` invokes it as
-`python -m backstay.lab.tools.gate PROGRAM ARGUMENT...`.
+`python -m backstay.lab.tools.launcher PROGRAM ARGUMENT...`.
 
 The wrapper passes the lab's endpoint to etcdctl if none is specified, and rejects addresses outside the lab before any
 connection is made. If the learner types an absolute path from a real server, it explains that the current directory
@@ -65,8 +65,8 @@ def refused(program: str, arguments: list[str], directory: str, ports: frozenset
 
 
 def _names_one(arguments: list[str]) -> bool:
-    """Check whether the learner specified an endpoint. If so, the default endpoint must not be added because etcdctl
-    does not accept both.
+    """Check whether the learner specified an endpoint. If so, the wrapper must not add the lab's endpoint, because
+    etcdctl does not accept a second one.
     """
     return any(address.flag == "endpoints" for address in addresses.of_client(arguments, os.environ))
 

@@ -1,7 +1,7 @@
-"""Determines the reasons to retain each backup. A backup that has no reason may be deleted.
+"""Determines the reasons to retain each backup. A backup may be deleted if there is no reason to retain it.
 
-Retention windows are measured from the newest backup instead of the current time, so backups do not expire after new
-ones stop being taken. A backup that is dated in the future does not count as the newest. Each cluster is evaluated
+Retention windows are measured from the newest backup instead of the current time, so existing backups do not expire if
+the backup job stops. A backup that is dated in the future does not count as the newest. Each cluster is evaluated
 separately.
 """
 
@@ -107,8 +107,8 @@ class Decision:
 
 
 def fading_points(decision: Decision) -> tuple[Point, ...]:
-    """Return the retained backups whose revision history can be discarded because they are older than
-    `Policy.all_within` and no hold, restore or other protection requires it.
+    """Return the retained backups whose revision history can be discarded. These backups are older than
+    `Policy.all_within`, and their history is not required by a hold, a restore or another protection.
     """
     with_history = {WITHIN, HELD, PINNED, FUTURE, NOT_COPIED, UNCOMPARED, EXTRA}
     return tuple(point for point in decision.keep if not with_history & set(decision.reasons[point.id]))
@@ -240,8 +240,8 @@ def _decide_cluster(
         keep_newest([point for point in own if times[point.id] <= anchor - policy.minimum_span], MINIMUM_SPAN)
         if _is_filling([times[point.id] for point in own], anchor, policy):
             keep(own[0], OLDEST)
-    # Apply the rules to each lineage separately, so that a lineage that falsely claims to continue another cannot
-    # displace the other's backups.
+    # Apply the rules to each lineage (chain of backups) separately. Otherwise, a lineage that falsely claims to
+    # continue another could cause the other lineage's backups to expire.
     every = [times[point.id] for point in past]
     for own in lineages.values():
         for name, reason in kept_by_rules({point.id: times[point.id] for point in own}, every, policy):

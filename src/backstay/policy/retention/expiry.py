@@ -1,5 +1,5 @@
 """Predicts the earliest time at which each backup can expire. A backup may be retained longer, for example if no new
-backups are taken or if it is the last backup of its week.
+backups are taken or if it turns out to be the last backup of its week.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

@@ -13,8 +13,8 @@ def last_readable(backups: Mapping[str, Assessment]) -> set[str]:
     """Return the IDs of backups that must be retained because later backups are unreadable or incomplete. `backups`
     must be ordered oldest first.
 
-    Backups that have not been checked are also retained, because any of them may be the last one that has the
-    encryption key.
+    If there are unchecked backups between the last readable backup and an unreadable one, they are also retained,
+    because any of them may be the last one that has the encryption key.
     """
     staying, has_failed = _last_complete(backups), False
     for name, assessment in reversed(list(backups.items())):

@@ -29,10 +29,10 @@ def lock_until(kind: str, committed: datetime, policy: Policy) -> datetime:
 def renewed_lock(
     locked: datetime | None, now: datetime, length: timedelta, end: datetime | None = None
 ) -> datetime | None:
-    """Return the new expiry time for an object lock that must be maintained until the operator releases it or until
-    `end`. Returns None if the current expiry time `locked` is sufficient.
+    """Return the new expiry time for an object lock, or None if the current expiry time `locked` is late enough.
 
-    Because a lock cannot be shortened, it is set for only `length` and renewed after a quarter of that time.
+    This is for locks that must last until the operator releases them or until `end`. Because a lock cannot be
+    shortened, it is set for only `length` at a time and renewed after a quarter of that time has passed.
     """
     until = min(filter(None, (now + length, end))).replace(microsecond=0)
     return until if locked is None or locked < min(until, now + 0.75 * length) else None

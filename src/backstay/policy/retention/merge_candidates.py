@@ -1,7 +1,8 @@
-"""Finds incremental data files that can be merged because no retained backup ends between them.
+"""Finds incremental data files that can be merged without affecting any retained backup.
 
 A backup consists of a base file and the incremental files that follow it, so later backups still need the files of a
-deleted backup. Those files can be deleted only after a merged file has replaced them.
+deleted backup. Those files can be deleted only after a merged file has replaced them. Consecutive files can be merged
+if no retained backup ends between them.
 
     kept      base a b c d        merged    base (a b) (c d) e
               base a b                      base (a b)

@@ -1,9 +1,12 @@
-"""The input to retention decisions: backups, their corrected timestamps and groups of related lineages.
+"""The input to retention decisions: backups, their corrected timestamps and groups of related lineages (chains of
+backups).
 
-Because a writer's clock can be wrong, a backup's signed timestamp is clamped so that it is not earlier than the
-previous backup and at most five minutes later than the storage service's timestamp. A backup that is dated in the
-future is retained and does not make other backups appear old. If a few backups are dated ahead of many later ones, the
-later timestamps are not adjusted.
+The clock of the host that took a backup can be wrong, so the backup's signed timestamp is corrected. The corrected time
+is at most five minutes later than the storage service's timestamp, and is then raised if necessary to the time of the
+previous backup. The exception is a few backups that are dated later than many of their successors: these are treated as
+misdated and do not affect the successors' times.
+
+A backup that is dated in the future is retained and does not make other backups appear old.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -104,8 +107,8 @@ def grouped(points: Iterable[Point], of: Callable[[Point], str]) -> Mapping[str,
 
 
 def families(points: Sequence[Point]) -> list[set[str]]:
-    """Group lineages into continuous histories, each consisting of a lineage that has no successor and all of its
-    ancestors.
+    """Group lineages (chains of backups) into continuous histories. Each group contains a lineage that has no
+    successor, together with all of its ancestors.
 
     If two lineages continue the same parent, both groups contain the parent, so the retention rules keep both branches.
     """

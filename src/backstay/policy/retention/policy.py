@@ -59,8 +59,8 @@ class Rule:
 
 @dataclass(frozen=True, slots=True)
 class Count:
-    """A retention rule that keeps the last backup of each of the most recent `number` periods that have a backup.
-    `word` is a key of `CALENDAR`, such as `daily`.
+    """A count-based retention rule, such as `7 daily`. It keeps the last backup of each of the most recent `number`
+    periods, skipping periods without a backup. `word` is a key of `CALENDAR`.
     """
 
     word: str

@@ -1,5 +1,6 @@
 """Pure functions that convert the information gathered for a bootstrap into the input for the cluster health
-assessment. Members on other hosts are described by `--seen` options.
+assessment. Information about members on other hosts comes from `--seen` options and from the members that are still
+running.
 """
 
 from dataclasses import replace

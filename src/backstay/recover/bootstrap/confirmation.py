@@ -1,10 +1,10 @@
-"""Requires agreement from the operator and the other hosts before a recovery. The operator sees the plan before
-anything is changed.
+"""Checks that the operator and the other hosts have agreed to a recovery. The operator sees the plan before anything is
+changed.
 
-By typing the cluster name, the operator accepts the loss of newer writes and of the running members of this member's
-own cluster. The confirmation does not apply to any other cluster that is serving requests, and does not replace the
-votes of other hosts. `first_member` decides which votes are required to prevent two hosts from bootstrapping the same
-cluster.
+By typing the cluster name, the operator accepts that newer writes will be lost and that the cluster's running members
+will be left out of the new cluster. This confirmation applies only to the cluster that this host's member belongs to,
+and it does not replace the votes of other hosts. `first_member` decides which votes are required to prevent two hosts
+from bootstrapping the same cluster.
 """
 
 from datetime import UTC, datetime
@@ -34,7 +34,8 @@ def wants_name(facts: RecoverFacts) -> bool:
 
 def replaces_served_data(facts: RecoverFacts) -> bool:
     """Check whether replacing the data of this host's member requires confirmation by name."""
-    # The different CA shows that the backed-up cluster has been replaced by a new, unused one.
+    # The host has a different CA, which shows that the cluster was reinstalled after the backup. The new cluster is
+    # unused.
     if facts.is_reinstalled:
         return False
     state = state_of(facts)
@@ -65,8 +66,8 @@ def refuse_unasked(facts: RecoverFacts, cluster_name: str, gone: tuple[str, ...]
 
 
 def refuse_living_majority(facts: RecoverFacts) -> None:
-    """Raise `ClusterHealthy` if other members are serving requests. The error suggests joining them, unless their
-    cluster has never contained a key.
+    """Raise `ClusterHealthy` if other members are serving requests. The error suggests joining their cluster, unless
+    that cluster has never contained a key and the recovery source has.
     """
     serving = [member for member in facts.running if member.serves]
     if not serving:
@@ -271,7 +272,8 @@ def _newer_member(state: ClusterState, request: Request) -> MemberState | None:
         case verdicts.Bootstrap(newer=newer):
             return newer
         case verdicts.Stranger():
-            return None  # A `--seen` line does not list members, and only this host's data is replaced.
+            # A `--seen` value does not include a member list, and the recovery replaces only this host's data.
+            return None
         case verdicts.Finish() | verdicts.Repair() | verdicts.Reconnect() | verdicts.Refusing() | verdicts.Healthy():
             return None  # The local checks have already detected these cases.
         case verdicts.Choose() | verdicts.Join() | verdicts.NeedsKey() | verdicts.NoSource():

@@ -64,7 +64,7 @@ STARTING_SECONDS = 10.0
 _REFUSALS = (
     *REFUSED_AND_ALIVE, errors.EndpointTls, errors.CredentialsInvalid, errors.CredentialsUnreadable
 )  # fmt: skip
-"""Errors that a healthy etcd also returns if the client's credentials are wrong."""
+"""Errors that can occur even with a healthy etcd if the client's credentials are wrong."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,12 +98,12 @@ class RecoverOptions:
     """Whether the chosen source has passed a restore test with the same etcd version as `program`."""
     keeps_leases: bool = False
     confirmed_age: timedelta | None = None
-    """The age of the source when the plan for all hosts was confirmed. It determines how leases are handled, even if
-    the recovery is resumed days later.
+    """The age of the recovery source at the time when the operator confirmed the multi-host plan. This age determines
+    how leases are handled, even if the recovery is resumed days later.
     """
     is_stopped_first: bool = False
-    """Whether this is a preview for `recover --hosts`, which stops this host and the hosts in `seen` before it creates
-    the actual plan.
+    """Whether the plan is only a preview for `recover --hosts`. That command stops etcd on this host and on the hosts
+    in `seen` before it creates the actual plan.
     """
     accounted_for: tuple[str, ...] = ()
     """The peer URLs of the hosts that will be stopped, taken from `ClusterPlan.accounted_for`. Used when
@@ -149,7 +149,7 @@ class RecoverFacts(HostFacts):
     for other hosts.
     """
     served_revision: int = 0
-    """The highest revision known to this host that clients may have seen."""
+    """The highest revision that clients may have seen, based on the information available on this host."""
     stamp: DataStamp = DataStamp()  # noqa: RUF009 - immutable
     position: DataPosition | None = None
     is_database_removed: bool = False
@@ -260,8 +260,8 @@ def _examine_source(
             choice = choice_of(local, store, examined, why_not_all(local, why_incomplete, own))
         if not compares_hashes:
             return choice, _Agreement()
-        # Skip members whose WAL comparison already showed agreement, because corrupt values in a database would also
-        # make the hashes differ.
+        # Skip members whose WAL has already been found to match the source. That result takes precedence, because the
+        # hashes also differ if a database contains corrupt values.
         unproven = [other for other in options.seen if other.name not in choice.elsewhere.agreeing]
         answers = {other.name: agrees(other, store) for other in unproven}
     return choice, _Agreement(
@@ -372,8 +372,8 @@ def _refuse_serving(found: HostFacts, host: Host, clock: Clock, choice: SourceCh
 def _refuse_running(found: HostFacts, host: Host, clock: Clock, choice: SourceChoice | None) -> None:
     """Raise an error if etcd is running on the directory to recover from, because etcd may still write to its WAL.
 
-    If `choice` is given, the data has already been read without locking. In that case, a single-member etcd that is not
-    serving requests does not block the recovery, which stops it first.
+    If `choice` is given, the data has already been read without locking. In that case, a single-member etcd does not
+    block the recovery if it is not serving requests or has an active alarm, because the recovery stops it first.
     """
     database = found.data_directory / "member" / "snap" / "db"
     if not is_locked(database):
@@ -417,11 +417,11 @@ def _describe_health(health: Maybe[EndpointHealth | None]) -> str:
 
 
 def _health(etcd: Installation, data_directory: Path, clock: Clock) -> Maybe[EndpointHealth | None]:
-    """Return the health of this host's etcd, None if it does not serve reads, or `Unknown` if it may be healthy but
-    rejects the credentials.
+    """Return the health of this host's etcd. Returns None if etcd does not serve reads, or `Unknown` if it may be
+    healthy but rejects the credentials.
 
     An unresponsive etcd may still be starting, which takes minutes with a large database. This function waits for it
-    only in a single-member cluster, because in a larger cluster it may be unresponsive because the other members are
+    only in a single-member cluster. In a larger cluster, etcd may instead be unresponsive because the other members are
     down.
     """
     database = data_directory / "member" / "snap" / "db"

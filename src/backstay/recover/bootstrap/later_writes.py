@@ -14,8 +14,8 @@ from backstay.verdict.state import FIRST_REVISION
 
 
 def refuse_later_writes(work: Work[RecoverPlan]) -> None:
-    """Raise `RecoveryOvertaken` if the member's old data has not been replaced yet and has received writes since the
-    recovery was planned. This check is read-only.
+    """Raise `RecoveryOvertaken` if the member's old data has not been replaced yet and contains new writes that the
+    recovery would discard. This check is read-only.
     """
     plan = work.plan
     if has_exchanged(work) or position_of(plan.own) == plan.old_position:
@@ -35,11 +35,11 @@ def refuse_later_writes(work: Work[RecoverPlan]) -> None:
 
 
 def _has_outgrown_restore(work: Work[RecoverPlan]) -> bool:
-    """Check whether the member has more writes than the restored data. Used when the recovery source is in the member's
-    own directory.
+    """Check whether the member's current data has a higher revision than the restored data. Used when the recovery
+    source is in the member's own directory.
 
-    Fewer writes mean that the source has been removed. The restored data may then be the only remaining copy, which a
-    rollback would delete.
+    A lower revision means that the source has been removed. The restored data may then be the only remaining copy, and
+    a rollback would delete it.
     """
     plan = work.plan
     restored = work.journal.result("restore")

@@ -52,8 +52,8 @@ class Loss:
     changed: Keys
     deleted: Keys
     skipped_revisions: int = 0
-    """The number of revisions since the snapshot that were skipped when earlier recoveries bumped the revision. They do
-    not correspond to writes.
+    """The number of revisions after the snapshot that do not correspond to writes. These revisions were skipped when
+    earlier recoveries bumped the revision.
     """
 
     @property

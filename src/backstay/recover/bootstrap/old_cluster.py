@@ -1,9 +1,9 @@
 """Discovers the cluster that this host belonged to before the recovery: its other members, their IDs and which of them
 are still running.
 
-A recovery bootstraps a single-member cluster on this host and discards the other members' data, so each of them must
-either join it or be stopped permanently. The information comes from this host's manifest, database and WAL, the
-recovery source and the running members.
+A recovery bootstraps a single-member cluster on this host and discards the other members' data. Each of the other
+members must therefore either join the new cluster or be stopped permanently. The information comes from this host's
+manifest, database and WAL, from the recovery source and from the running members.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -133,11 +133,12 @@ def with_remembered(
     etcd: Installation,
     clock: Clock,
 ) -> OldCluster:
-    """Add to `old` the members recorded in backups that were reported with `--seen`, or that are running and still
-    belong to the cluster.
+    """Return `old` with additional members that are known only from backups (`remembered`). Such a member is added if
+    it is running and still belongs to the cluster. If `old` has no other members, it is also added if it was reported
+    with `--seen`.
 
-    After a disk has been wiped, backups may be the only record of these members, because the recovery source can
-    predate their joining.
+    After a disk has been wiped, backups may be the only record of these members, because they may have joined after the
+    recovery source was saved.
     """
     listed = (old.own, *old.others)
     forgotten = [member for member in _once_each([*listed, *remembered]) if member not in listed]
@@ -166,11 +167,11 @@ def with_remembered(
 
 def still_belongs(lists: Collection[str], own: str, present: Collection[str], *, is_alone: bool) -> bool:
     """Check whether a member that is known only from a backup belongs to the same cluster as the member `own`. `lists`
-    is the member list that it reports.
+    is the member list that the other member reports.
 
-    The member belongs if its list includes `own`. It also belongs if `own` is alone and the list contains only
-    `present` members, because after all disks are wiped, each host may create its own cluster that others then join.
-    Former members are excluded because their hosts may have been repurposed.
+    The member belongs if its list includes `own`. After all disks are wiped, however, each host may create its own
+    cluster, which others may then join. The member therefore also belongs if `own` is alone and the list contains only
+    names in `present`. `present` omits former members because their hosts may have been repurposed.
     """
     return own in lists or (is_alone and bool(lists) and set(lists) <= set(present))
 
@@ -280,6 +281,8 @@ def known_members(
 ) -> tuple[Member, ...]:
     """Return the cluster's members, including this host's. Uses the `present` members if there are any, otherwise the
     members in the recovery source and the manifest.
+
+    If `present` or `source_members` contains only one member, that member is assumed to be this host's and is omitted.
     """
     return _several(present) if present else _once_each([*_several(source_members), *_named_members(etcd)])
 

@@ -1,7 +1,8 @@
-"""Builds the plan for bootstrapping a cluster, which `--plan` prints, the operator confirms and the journal stores.
+"""Builds the plan for bootstrapping a cluster. `--plan` prints the plan, the operator confirms it and the journal
+stores it.
 
 The functions are pure. The plan contains everything needed to resume the recovery in another process. Durations are
-estimated from this host's last restore test.
+estimated from this host's last restore test, if there has been one.
 """
 
 from collections.abc import Iterator, Sequence
@@ -83,8 +84,9 @@ class RecoverPlan(new_host.InstallingPlan):
     * `source`: the display name of the recovery source. `sources` describes it and the next best candidates.
     * `snapshot`: the source's file or directory on this host. A fetched source is in `staging`, which is removed at the
       end.
-    * `snapshot_log`: the WAL directory, if `snapshot` is a data directory with a separate WAL. If `rolled_with` is set,
-      the file `snapshot` is rolled forward using this WAL of that data directory.
+    * `rolled_with`: a data directory whose WAL is replayed on top of the file `snapshot`, if any.
+    * `snapshot_log`: the WAL directory of `rolled_with`, or of `snapshot` if that is a data directory with a separate
+      WAL.
     * `why_incomplete`: empty only if no acknowledged write is lost. `why_others_unknown` is the part of the reason that
       concerns other members and sources.
     * `files`: the files to install on a new host.
@@ -92,8 +94,9 @@ class RecoverPlan(new_host.InstallingPlan):
     * `fenced`, `fence_cluster`: the IDs of the old members that can never serve again, and the ID of their cluster.
     * `join_url`: the address at which the hosts in `others` reach the founding member.
     * `addresses`: all addresses at which another host's etcd could respond. The recovery stops if one responds before
-      the data directories are swapped, unless the member is in `given_up` because it was running when the user
-      confirmed the cluster name.
+      the data directories are swapped.
+    * `given_up`: the members that were running when the user confirmed the cluster name. A response from one of these
+      does not stop the recovery.
     """
 
     snapshot: Path
@@ -142,16 +145,18 @@ class RecoverPlan(new_host.InstallingPlan):
     repeated during the recovery.
     """
     dropped_ttl: int = 0
-    """The TTL threshold in seconds. Leases with a TTL up to this value are dropped together with their keys."""
+    """The TTL threshold in seconds for dropping leases. Leases with a TTL up to this value are dropped together with
+    their keys.
+    """
     source_age: float = 0.0
     """The age of the recovery source in seconds, as used to decide which leases to drop, or 0 if unknown."""
     gone: tuple[str, ...] = ()
-    """The names of the hosts in `others` that are not expected to join, because the operator has declared them lost or
-    their member never started.
+    """The names of the hosts in `others` that are not expected to join. Either the operator has declared the host lost,
+    or its etcd member never started.
     """
     old_position: DataPosition | None = None
-    """The position of the data that will be replaced. None if etcd is still serving user data, because confirming the
-    recovery then also discards any further writes.
+    """The last WAL entry and the revision of the data that will be replaced. None if etcd is still serving user data,
+    because in that case the operator's confirmation also covers the loss of any further writes.
     """
     pki: PkiAction = PkiAction.NONE
     is_reinstalled: bool = False

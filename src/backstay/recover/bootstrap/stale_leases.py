@@ -1,10 +1,10 @@
 """Pure functions that decide which leases a recovery drops, together with their keys, so that locks do not revert to a
 previous owner.
 
-A restored lease is valid for its full TTL again. If the lock changed hands in the lost writes, its previous owner would
+A restored lease is valid for its full TTL again. If the lock changed hands after the backup, its previous owner would
 act as the leader; Patroni, for example, would promote an outdated database. A dropped lease looks like an expired one,
-which clients must handle anyway. Kubernetes stores its locks in objects and uses etcd leases only to expire data, so
-its data has no `lease_groups`.
+which clients must handle anyway. Kubernetes is not affected, because it stores its locks in objects and uses etcd
+leases only to give keys a TTL. `lease_groups` is therefore empty for Kubernetes data.
 """
 
 import math
@@ -18,8 +18,8 @@ from backstay.text.plural import counted
 from backstay.text.values import span_text
 
 LOCK_SECONDS = 3600
-"""The longest TTL that is assumed to belong to a lock. Leases with a longer TTL are assumed to expire data and are
-kept, unless they could have expired since the source was saved.
+"""The longest TTL for which a lease is assumed to represent a lock. A lease with a longer TTL is assumed to control the
+expiry of ordinary data. Such a lease is kept unless it could have expired since the source was saved.
 """
 
 

@@ -52,10 +52,11 @@ def prove(work: Work[RecoverPlan]) -> Result:
 
 
 def exchange(work: Work[RecoverPlan]) -> Result:
-    """Swap in the restored data directory, unless another host of the old cluster responds because it has restarted or
-    has bootstrapped the cluster in the meantime.
+    """Swap in the restored data directory.
 
-    Raises `MembersRunning` or `RecoveryOvertaken`.
+    Raises `MembersRunning` if etcd responds on another host of the old cluster, because that host may have restarted or
+    bootstrapped the cluster in the meantime. Raises `RecoveryOvertaken` if this host's old data has received writes
+    that the plan did not account for.
     """
     plan = work.plan
     work.progress.begin("querying the other hosts", None)
@@ -94,7 +95,9 @@ def install_pki(work: Work[RecoverPlan]) -> Result:
 
 
 def guard_manifest(work: Work[RecoverPlan]) -> Result:
-    """Update etcd's manifest to list this host as the only member."""
+    """Install the bootstrap guard: update etcd's configuration to list only this member, so that etcd does not create a
+    new cluster on an empty disk.
+    """
     (member,) = cluster_of(work.plan).members
     return install_guard(work, member.peer_urls)
 
@@ -102,9 +105,9 @@ def guard_manifest(work: Work[RecoverPlan]) -> Result:
 def start_etcd(work: Work[RecoverPlan]) -> Result:
     """Start the production etcd on the restored directory and verify its responses.
 
-    The HashKV comparison is skipped if the isolated test etcd has just passed it, because the keys at the bumped
-    revision show that the directory is the same. It is not skipped after a resume, because the directory may have
-    changed in the meantime.
+    The HashKV comparison is skipped if the isolated test etcd has just passed it. Checking the keys at the bumped
+    revision is then enough to show that the production etcd uses the same data. The comparison is not skipped after a
+    resume, because the directory may have changed in the meantime.
     """
     component = work.plan.component(ETCD)
     if component is not None:

@@ -247,8 +247,9 @@ def why_log_may_be_cut(directory: Path, *, may_be_restored: bool, last_index: in
         )
     if log.findings or log.end is None:
         return "the WAL is corrupt" + "".join(f": {finding.evidence}" for finding in log.findings[:1])
-    # etcd preallocates space after the last record and releases it only when it starts the next segment. The first
-    # segment of a restored directory, which has more revisions than entries, may have no preallocated space.
+    # etcd preallocates space after the last record and releases it only when it starts the next segment. The exception
+    # is the first segment of a restored data directory, which may have no preallocated space. Such a directory can be
+    # recognised because it has more revisions than Raft entries.
     name = parse_segment_name(log.end.segment)
     is_restored = may_be_restored and name is not None and not name.sequence and size < SEGMENT_SIZE
     if log.end.offset >= size and not is_restored:

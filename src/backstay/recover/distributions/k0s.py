@@ -6,8 +6,9 @@ controllers join with a token, as during installation.
 k0s does not bump the revision, so even an archive created by `k0s backup` is rewritten. Its etcd listens for clients
 only on the loopback address, so hosts cannot query each other.
 
-k0s deletes the objects of any manifest that is missing. This host's files are therefore left in place. The archive does
-not include older versions of them, because `k0s restore` overwrites the files in the data directory.
+If a manifest is missing, k0s deletes the objects that it defined. This host's files are therefore left in place, unless
+the host has been reinstalled. The archive does not include older versions of these files, because `k0s restore` would
+overwrite the current ones.
 """
 
 import contextlib
@@ -131,11 +132,10 @@ def plan(reset: Reset) -> RestoreProcedure:
 
 
 def refuse_new_authorities(choice: SourceChoice, controller: K0sController, files: HostFiles) -> tuple[str, ...]:
-    """Check this host's CAs before a recovery that replaces only etcd's data and does not use this host's WAL. Returns
-    any warnings.
+    """Check that this host's CAs still match the backup, and return any warnings. The check applies to a recovery that
+    replaces only etcd's data and does not use this host's WAL.
 
-    Raises `LayoutUnsupported` if k0s has replaced the CAs that are in the backup, because only the `k0s restore`
-    procedure can restore them.
+    Raises `LayoutUnsupported` if k0s has replaced the CAs, because only the `k0s restore` procedure can restore them.
     """
     try:
         saved = _saved_authorities(choice.local.path, choice.companions())

@@ -37,7 +37,9 @@ STOP = suggest(ROUTINE, "sudo -E /usr/local/bin/disable-etcd.sh")
 _PARENT, _RESOURCES = posixpath.split(STATIC_POD_RESOURCES)
 _SNAPSHOT = re.compile(r"snapshot(.*)\.db(\.\w+)*")
 _OLD_DATA = "/var/lib/etcd-backup/member"
-"""The directory to which `cluster-restore.sh` moves etcd's data, after deleting any data that an earlier run moved there."""
+"""The directory to which `cluster-restore.sh` moves etcd's data. The script first deletes any data that an earlier run
+left there.
+"""
 _OVERRIDE = '{"spec":{"unsupportedConfigOverrides":%s}}'
 _PATCH = "oc patch etcd/cluster --type=merge -p {}"
 

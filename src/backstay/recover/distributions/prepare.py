@@ -88,11 +88,12 @@ def prepare(
     """Write the files that the distribution's restore requires and return the commands to run. If `disk` is None, the
     files are not written.
 
-    The snapshot includes a recovery record, which survives the distribution's restore, so every member of the new
-    cluster shows that the operator chose this data. The cluster is not considered recovered unless the commands are
-    run.
+    The snapshot includes a record of this recovery, which the distribution's restore preserves. Every member of the new
+    cluster therefore has evidence that the operator chose this data. The recovery takes effect only when the operator
+    runs the commands.
 
-    Raises `CompanionsMissing`, or a read or write error such as `TargetExists`.
+    Raises `CompanionsMissing` if required control-plane files are unavailable. Read and write errors, such as
+    `TargetExists`, are propagated.
     """
     files = HostFiles(root)
     discovery = discover(root)
@@ -161,8 +162,10 @@ def prepare(
 
 
 def plan_join(distribution: Distribution, url: str, root: Path) -> JoinProcedure:
-    """Return the procedure for joining the host at `root` to the cluster at `url`. Raises `LayoutUnsupported` or
-    `InstallationUnclear`.
+    """Return the procedure for joining the host at `root` to the cluster at `url`.
+
+    Raises `LayoutUnsupported` if joining is not supported for the distribution, and `InstallationUnclear` if the
+    server's configuration file cannot be edited safely.
     """
     files = HostFiles(root)
     discovery = discover(root)
@@ -220,8 +223,9 @@ def _node_of(member: Member) -> Node:
 
 
 def _is_same_host(one: Node, other: Node) -> bool:
-    """Check whether two nodes are the same host, allowing for the eight hex digits that k3s and RKE2 append to a
-    hostname. Names that have different suffixes may belong to different hosts.
+    """Check whether two nodes are the same host, based on their address or name. The names also match if one is the
+    other followed by the eight hex digits that k3s and RKE2 append. Two names with different suffixes do not match,
+    because they may belong to different hosts.
     """
     short, long = sorted((one.name, other.name), key=len)
     has_same_name = re.fullmatch(rf"{re.escape(short)}(-[0-9a-f]{{8}})?", long, re.IGNORECASE) is not None

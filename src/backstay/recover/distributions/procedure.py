@@ -61,8 +61,8 @@ class DistributionProcedure:
 
 @dataclass(frozen=True, slots=True)
 class JoinProcedure:
-    """The commands that join this host to a cluster. Before they are run, `content`, which includes the new `lines`,
-    must be written to the configuration file `settings`.
+    """The commands that join this host to a cluster. `content` is the new content of the configuration file `settings`,
+    and must be written before the commands are run. `lines` lists the lines that it adds.
     """
 
     steps: tuple[Step, ...]

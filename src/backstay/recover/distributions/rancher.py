@@ -42,8 +42,8 @@ This also works for the indented JSON that Rancher writes, because the server pa
 """
 
 _NOT_FOR_RESET = re.compile(r"[sdt]|server|data-dir|cluster-(init|reset.*)|etcd-s3.*|datastore-.*|vpn-auth|.*token")
-"""Matches the unit's flags that are not passed to the reset command, because it rejects them, receives them in another
-way or would expose secrets.
+"""Matches the systemd unit's flags that must not be passed to the reset command. These flags are rejected by the
+command, are supplied in another way or contain secrets.
 """
 _FLAGS_OF_VARIABLES = {"config-file": "config", "node-name": "node-name", "token-file": "token-file"}
 _TOKENS = frozenset({"token", "t", "token-file"})
@@ -258,8 +258,8 @@ def _in_yaml(value: str) -> str:
 
 
 def _with_lines(settings: Path, lines: tuple[str, ...]) -> str:
-    """Return the content of a configuration file with `lines` appended. Raises `InstallationUnclear` if the result
-    would not be valid.
+    """Return the content of a configuration file with `lines` appended, or an empty string if there are no lines to
+    add. Raises `InstallationUnclear` if the result would not be valid.
     """
     if not lines:
         return ""

@@ -37,8 +37,8 @@ _REFUSALS = (ConnectionRefusedError, socket.gaierror, ssl.SSLCertVerificationErr
 
 
 class KubectlResult(NamedTuple):
-    """The result of testing the admin.conf endpoint. `why` is empty if `address` works. `is_refused` is true if the
-    connection was refused or TLS failed.
+    """The result of testing the admin.conf endpoint. `why` is empty if `address` works. `is_refused` is true for
+    failures such as a refused connection, an unresolvable hostname or an untrusted certificate.
     """
 
     address: str
@@ -64,7 +64,7 @@ class KubectlResult(NamedTuple):
 def try_kubectl(
     host: Host, clock: Clock, *, max_wait: float = 0.0, seconds: float = BUSY_SECONDS
 ) -> KubectlResult | None:
-    """Poll the admin.conf endpoint for up to `patience` seconds, with a timeout of `seconds` per request. Returns None
+    """Poll the admin.conf endpoint for up to `max_wait` seconds, with a timeout of `seconds` per request. Returns None
     if the current user has no usable admin.conf.
     """
     if (access := read_kubeconfig(host, ADMIN_CONF)) is None:
@@ -145,8 +145,8 @@ def _ask(server: ApiServer) -> KubectlResult:
 
 
 def why_kubectl_fails(host: Host, clock: Clock, max_wait: float = 0.0) -> str:
-    """Return the reason why the admin.conf endpoint does not work. Returns an empty string if it responds within
-    `patience` seconds or the current user has no usable admin.conf.
+    """Return the reason why the admin.conf endpoint does not work. Returns an empty string if it works within
+    `max_wait` seconds or the current user has no usable admin.conf.
     """
     result = try_kubectl(host, clock, max_wait=max_wait)
     return result.problem if result is not None else ""

@@ -64,8 +64,8 @@ def stop(work: Work[HostPlan]) -> Result:
     for member in members:
         if member.terminate():
             kill_at[member.program] = work.clock.monotonic() + GRACE_SECONDS
-    # Kill the API server early if it has no working etcd, because it is not serving clients but would use its entire
-    # grace period to exit.
+    # Kill the API server early if it has no working etcd. In that state it is not serving clients, but it would take
+    # its entire grace period to exit.
     if not has_clients:
         kill_at[API_SERVER] = work.clock.monotonic() + SETTLED_SECONDS
 
@@ -99,7 +99,9 @@ def start(work: Work[HostPlan], component: Component) -> None:
 
 
 def start_api_server(work: Work[InstallingPlan], meanwhile: str = "") -> Result:
-    """Start the API server and wait until it is ready. `meanwhile` is appended to the progress message."""
+    """Start the API server and wait until it is ready, unless the operator has accepted that some data cannot be
+    decrypted. `meanwhile` is appended to the progress message.
+    """
     plan = work.plan
     component = plan.component(API_SERVER)
     assert component is not None and plan.api_server_port is not None
@@ -120,7 +122,9 @@ def start_api_server(work: Work[InstallingPlan], meanwhile: str = "") -> Result:
 def wait_for_api_server(
     port: int, address: str, clock: Clock, timeout: float, certificate: Path | None = None
 ) -> Result:
-    """Wait until the API server is ready. Raises `ComponentStuck` on timeout."""
+    """Wait until the API server is ready. If it keeps responding that `/readyz` requires credentials, return a note
+    instead. Raises `ComponentStuck` on timeout.
+    """
     status: int | None = None
     refusals = Refusals()
     for elapsed in poll(clock, timeout=timeout):

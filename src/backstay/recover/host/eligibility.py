@@ -109,8 +109,8 @@ def distribution_name(discovery: EtcdHost) -> str:
 
 
 def why_k0s_needs_steps(discovery: EtcdHost) -> str:
-    """Return the reason why this k0s controller cannot be recovered by stopping it, replacing etcd's data and
-    restarting it, or an empty string if it can.
+    """Return the reason why this k0s controller needs the full `k0s restore` procedure. Returns an empty string if it
+    is enough to stop the controller, replace etcd's data and restart it.
     """
     if discovery.k0s is None or not discovery.k0s.has_unit:
         return "it is not managed by systemd"
@@ -204,8 +204,8 @@ def _is_missing(path: Path) -> bool:
 
 
 def _is_of_host(etcd: Installation) -> bool:
-    """Check whether this is the host's main etcd, which `recover` prefers to any etcd in a container, even if its data
-    or manifest is lost.
+    """Check whether this is the host's main etcd installation. `recover` prefers it to any etcd in a container, even if
+    the main installation has lost its data or its manifest.
     """
     return etcd.is_enabled and etcd.kind in (
         InstallationKind.STATIC_POD,
@@ -241,7 +241,9 @@ def _refuse_unreadable_manifests(discovery: EtcdHost) -> None:
 
 
 def _refuse_foreign(discovery: EtcdHost) -> None:
-    """Raise `LayoutUnsupported` if etcd is managed by a Kubernetes distribution with its own restore procedure."""
+    """Raise `LayoutUnsupported` if etcd is managed by k3s, RKE2 or OpenShift, which have their own restore procedures.
+    A k0s controller is rejected only if replacing etcd's data would not be enough to recover it.
+    """
     for installation in discovery.found:
         if installation.kind in _OWN_WAYS:
             raise errors.LayoutUnsupported(

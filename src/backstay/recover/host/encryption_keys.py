@@ -1,5 +1,5 @@
-"""Plans changes to a host's EncryptionConfiguration so that its API server can decrypt the recovered data, and writes
-only data that the other API servers can decrypt.
+"""Plans changes to a host's EncryptionConfiguration. The host's API server must be able to decrypt the recovered data,
+and the other API servers must be able to decrypt what it writes.
 
 Missing encryption keys are taken from the backups. The new file is installed in the same way as the files of a new
 host, so a rollback restores the old one. Keys are never stored in the plan or the journal.
@@ -86,8 +86,8 @@ def beside_peers(plan: KeyPlan, host: HostKeys, peers: Iterable[str]) -> KeyPlan
 
 
 def beside_cluster(plan: KeyPlan, host: HostKeys, newest: Mapping[str, KeyValue]) -> KeyPlan:
-    """Adjust `plan` to be compatible with the other API servers when their configurations are unavailable, by inferring
-    their encryption keys from the `newest` value of each resource.
+    """Adjust `plan` to be compatible with the other API servers when their configurations are unavailable. Their
+    encryption keys are inferred from `newest`, which contains the most recently written value of each resource.
     """
     if host.text and "secrets" not in newest:
         notice = (
@@ -152,8 +152,8 @@ def stage_keys(keys: KeyPlan, files: HostFiles, staged: Path, disk: Disk) -> Key
 
 
 def with_keys[Plan: InstallingPlan](plan: Plan, keys: KeyPlan) -> Plan:
-    """Add a step to `plan` that installs the staged encryption keys while the API server is stopped. A plan for a new
-    host already includes this step.
+    """Return `plan` with a step that installs the staged encryption keys while the API server is stopped. No step is
+    added if the keys are unchanged, or if the plan is for a new host and therefore already has this step.
     """
     plan = replace(plan, notices=(*keys.notices, *plan.notices), unreadable=keys.unreadable)
     if not keys.text or plan.is_for_new_host:

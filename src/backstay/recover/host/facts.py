@@ -202,8 +202,10 @@ def _is_on_other_mount(host: Host, log_directory: Path | None, data_mount: DiskS
 
 
 def of_host(facts: HostFacts, began: datetime, host_root: Path, aside: Path | None = None) -> dict[str, Any]:
-    """Return the `HostPlan` fields for this host. Manifests will be moved to `aside` if it is given, or otherwise stay
-    where an earlier plan moved them.
+    """Return the `HostPlan` fields for this host.
+
+    Manifests will be moved to `aside` if it is given. Otherwise, the plan reuses the directory from an earlier plan or,
+    if there is none, chooses a new one.
     """
     identifier = began.strftime(ID_FORMAT)
     credentials = facts.etcd.credentials
@@ -316,8 +318,11 @@ def find_api_server(files: HostFiles, components: tuple[Component, ...]) -> tupl
 
 
 def why_api_server_unready(facts: HostFacts, host: Host, clock: Clock) -> str:
-    """Return the reason why the API server is not usable. Returns an empty string if the host has no API server, or if
-    it becomes ready within the time needed for an etcd election and kubectl can reach it.
+    """Return the reason why the API server is not usable, or an empty string if it is usable or the host has no API
+    server.
+
+    The API server is usable if kubectl can reach it and it becomes ready within the time that an etcd leader election
+    takes.
     """
     if facts.api_server_port is None:
         return ""

@@ -1,5 +1,5 @@
-"""Detects signs that etcd's data is intact but inaccessible to etcd. In these cases, a restore would hide the data or
-fail in the same way.
+"""Detects signs that etcd's data is intact but that etcd cannot access it. In these cases, restoring a backup would
+either hide the intact data or run into the same problem.
 
 For each of these signs, `doctor` advises against restoring and `recover` stops. The checks are read-only.
 """
@@ -37,7 +37,7 @@ OWN_FILES = (" wal", "wal:", "open database")
 unsupported file system.
 """
 LOCKED = ("flocked by another process", "file already locked")
-"""Lock errors that indicate an unsupported file system if the data is on a network file system."""
+"""Lock errors in etcd's log. If the data is on a network file system, they indicate that the file system is unsupported."""
 
 
 def refuse_intact_data(etcd: Installation, host: Host) -> None:
@@ -52,7 +52,9 @@ def refuse_intact_data(etcd: Installation, host: Host) -> None:
 
 
 def unmounted_disk(host: Host, data_dir: Path, log_dir: Path | None) -> Path | None:
-    """Return the mount point at or above the data or WAL directory that should be mounted at boot but currently is not, if any."""
+    """Check whether the data or WAL directory is on a disk that should be mounted at boot but is not currently mounted.
+    Returns the mount point if so, otherwise None.
+    """
     directories = (path for directory in filter(None, (data_dir, log_dir)) for path in (directory, directory.resolve()))
     return next(filter(None, (absent_disk(host, path) for path in directories)), None)
 

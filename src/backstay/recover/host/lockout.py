@@ -49,8 +49,8 @@ class PkiWish(StrEnum):
 
 
 AskPki = Callable[[str], PkiWish]
-"""A callback that explains why it is unclear which CAs and keys to use and returns the operator's choice, or `NONE` if
-no prompt is possible.
+"""A callback that asks the operator which CAs and signing keys to use. It takes the reason for asking and returns the
+operator's choice, or `NONE` if no prompt is possible.
 """
 
 
@@ -85,7 +85,9 @@ NO_LOCKOUT = Lockout()
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostEvidence:
-    """The evidence used to decide whether a host whose CAs or signing keys differ from the backup was reinstalled."""
+    """The evidence for deciding whether a host was reinstalled. It is gathered when the host's CAs or signing keys
+    differ from the backup.
+    """
 
     name: str
     saved_names: Sequence[str]
@@ -99,7 +101,7 @@ class HostEvidence:
     unread_backups: Sequence[str] = ()
     """The backups that may contain the host's CA but could not be checked."""
     successors: Sequence[str] = ()
-    """The backups which show that the backed-up CA was replaced and that a cluster was in use with the new CA."""
+    """Backups that show that the backed-up CA was later replaced and that a cluster was in use with the new CA."""
     absent_hosts: Sequence[str] = ()
     """The control-plane hosts that are not included in the recovery plan."""
 
@@ -180,8 +182,10 @@ def find_lockout(
 
 
 def earlier_lockout(host: Host, files: HostFiles, now: datetime) -> Lockout:
-    """Return the lockout left by an earlier recovery that kept the host's new CAs. It cannot be detected from later
-    backups, which contain only the new keys.
+    """Check whether an earlier recovery kept the host's new CAs, which locks out the cluster's original clients.
+    Returns `NO_LOCKOUT` if it did not.
+
+    This situation cannot be detected from later backups, because they contain only the new keys.
     """
     awaited = awaited_pki(host, LocalDisk(), now)
     if awaited is None:
@@ -240,10 +244,10 @@ class _KeyHistory:
     """The titles of backups that are evidence against the host having been reinstalled."""
 
     holders: list[str] = field(default_factory=list)
-    """Backups from before the history break that already contain the host's current CAs or signing keys."""
+    """Backups that were taken before the data loss and already contain the host's current CAs or signing keys."""
     successors: list[str] = field(default_factory=list)
-    """Backups that continue the source's history with different CAs or signing keys, or that belong to another cluster
-    that was in use with the host's keys.
+    """Backups that show that the backed-up CAs or signing keys were replaced. Such a backup either continues the
+    source's history with different keys, or belongs to another cluster that was in use with the host's current keys.
     """
     unread: list[str] = field(default_factory=list)
     """Backups that could not be checked."""
@@ -327,8 +331,10 @@ def _is_among(path: str, others: Iterable[str], files: HostFiles) -> bool:
 
 
 def _without_saved_keys(source: Reading, member: LocalMember, *, needs_key: bool) -> tuple[str, ...]:
-    """Return a lockout notice for a source that has no readable control-plane files, by comparing the host's CA with
-    the CA that the API server published in etcd.
+    """Return a notice if the host's CA differs from the original cluster's, which locks out that cluster's clients.
+
+    This is used for a source that has no readable control-plane files. The original CA is still known, because the API
+    server publishes it in etcd.
     """
     if not member.authorities:
         return ()

@@ -124,8 +124,10 @@ def is_new(discovery: EtcdHost) -> bool:
 
 
 def stage(companions: Sequence[CompanionFile], scratch: Path, host: Host, disk: Disk, now: datetime) -> FilesOfNewHost:
-    """Write the control-plane files for this host to the `FILES` directory in `scratch`. Raises `CompanionsMissing` or
-    a write error.
+    """Write the control-plane files for this host to the `FILES` directory in `scratch`.
+
+    Raises `CompanionsMissing` if the backup does not contain the required files, and `LayoutUnsupported` if it is from
+    a distribution with its own restore procedure. Write errors are propagated.
     """
 
     def write(name: str, files: Sequence[CompanionFile], relocation: Relocation | None = None) -> FilesOfNewHost:
@@ -241,8 +243,8 @@ def notices(files: FilesOfNewHost, etcd: Installation, now: datetime) -> Iterato
 
 
 def with_installation(steps: Sequence[PlannedStep], files: Sequence[HostFile], *, before: str) -> list[PlannedStep]:
-    """Adapt the steps for a new host on which no components are running: omit the `stop` step, install the files before
-    the step named `before` and restart the kubelet.
+    """Adapt the plan's steps for a new host on which no components are running. The `stop` step is omitted, the files
+    are installed before the step named `before`, and the kubelet is restarted before etcd starts.
     """
     folders = sorted({"/".join(file.path.split("/")[: 4 if file.path.startswith("/var/") else 3]) for file in files})
     added = {

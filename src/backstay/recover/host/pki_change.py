@@ -1,8 +1,8 @@
-"""Pure functions that compute the file changes needed to move a host back to the CAs in a backup, including etcd's CA.
+"""Pure functions that compute the file changes needed to restore the CAs from a backup, including etcd's CA, on a host.
 
 The CAs and the service account signing key are taken from the backup, as are certificates and kubeconfigs that are
-still valid for this host. Other certificates keep the host's private key and are reissued by the backed-up CA, with the
-backed-up subject and both the old and the new SANs.
+still valid for this host. Any other certificate is reissued by the backed-up CA. It keeps the host's private key, and
+gets the backed-up subject and both the old and the new SANs.
 """
 
 import base64
@@ -46,8 +46,8 @@ class PkiChange(NamedTuple):
 
 
 class _Authority(NamedTuple):
-    """A CA file whose certificates on the host (`present`) have different keys from the backed-up certificate
-    (`saved`). `key` is the backed-up private key.
+    """A CA file that differs between the host and the backup. `present` contains the host's certificates, `saved` is
+    the backed-up certificate and `key` is the backed-up private key.
     """
 
     path: str
@@ -88,8 +88,11 @@ def is_internal(path: str, saved: Iterable[str]) -> bool:
 
 
 def has_other_keys(saved: bytes, present: bytes) -> bool:
-    """Check whether two PEM files have no public key in common. A renewed certificate keeps its key, and during a
-    rotation a bundle contains both the old and the new key, so neither counts as different.
+    """Check whether the PEM file `present` contains none of the public keys in `saved`. Returns False if `present` is
+    empty or `saved` contains no keys.
+
+    A renewed certificate is not treated as different, because it keeps its key. Neither is a bundle that contains both
+    the old and the new key during a rotation.
     """
     if not present or saved in present:
         return False

@@ -172,7 +172,8 @@ def _conflicting_programs(
 ) -> Iterator[Obstacle]:
     """Yield a problem for each other process that is using etcd's ports or database.
 
-    An etcd started from a duplicate manifest is not a problem, because backstay moves the duplicate aside.
+    The check is skipped if the host has a duplicate manifest. An etcd started from a duplicate is not a problem,
+    because backstay moves the duplicate aside.
     """
     if discovery.copies():
         return
@@ -185,8 +186,8 @@ def _conflicting_programs(
         and not etcd.has_own_network
     ]
     lock = host.lock_holder(etcd.data_dir / "member" / "snap" / "db") if etcd.data_dir is not None else None
-    # List the processes after the listeners, so that an etcd listener is either in `own` or, if it has since crashed,
-    # absent from `names`.
+    # List the processes after the listeners. A listener that is etcd then appears in `own` or, if etcd has since
+    # crashed, is absent from `names`.
     members = [Members(host).of_component(component) for component in components if component.name == ETCD]
     processes = host.processes()
     own = {process.pid for process in processes for member in members if member.owns(process) is not False}
@@ -223,8 +224,8 @@ def _unsupervised_etcd(pid: int, *, has_lost_files: bool) -> Obstacle:
 
 
 def _dangerous_mounts(host: Host, etcd: Installation) -> Iterator[Obstacle]:
-    """Yield a problem for each file system mounted inside the data directory, because it would hide the restored data
-    after a reboot.
+    """Yield a problem for each file system that is mounted on `member`, `member/snap` or `member/wal` in the data
+    directory. Such a mount would hide the restored data after a reboot.
     """
     assert etcd.data_dir is not None
     data = etcd.data_dir.resolve()

@@ -81,7 +81,7 @@ def read_peer_settings(etcd: Installation, host: Host, new_files: HostFiles | No
 
 def find_obstacles(cluster: Sequence[PeerSettings], joining: Sequence[PeerSettings], now: datetime) -> list[Obstacle]:
     """Return the problems that would prevent the members from forming a cluster. `cluster` contains the members that
-    keep running, or the one that is being bootstrapped.
+    keep running or, for a new cluster, its first member. `joining` contains the members that will join them.
     """
     members = (*cluster, *joining)
     found = [obstacle for member in members for obstacle in _of_start(member)]
@@ -164,8 +164,9 @@ def _of_start(member: PeerSettings) -> Iterator[Obstacle]:
 
 
 def _of_listener(member: PeerSettings) -> Iterator[Obstacle]:
-    """Yield a problem if a member's listen URLs cannot serve its advertised peer URLs. A different address or port
-    alone is not reported, because the network may forward it.
+    """Yield a problem if a member cannot be reached at its advertised peer URLs, because it listens only on loopback or
+    its TLS setting does not match. A different address or port alone is not reported, because the network may forward
+    it.
     """
 
     def misses(url: str, listener: str) -> bool:

@@ -1,8 +1,10 @@
 """Compares a joining member's revision, key count and first keys with the cluster's before the member is promoted.
 
-A leader whose Raft log starts at entry 1 sends only the log, even if its database contains data that predates the log,
-so the new member would be missing data. Each function returns a description of a confirmed difference, or an empty
-string. The last step of a join compares all data.
+If the leader's Raft log starts at entry 1, the leader sends only the log and no snapshot. Any data that was in its
+database before the log began would then be missing on the new member.
+
+Each function returns a description of a confirmed difference, or an empty string. The last step of a join compares all
+data.
 """
 
 import contextlib
@@ -23,8 +25,8 @@ been promoted.
 
 
 class _LearnerLeft(Exception):
-    """Raised if the learner becomes unreachable because a startup script has stopped its trial run of etcd. The learner
-    may not accept clients again until it is promoted.
+    """Raised if the learner becomes unreachable. Some startup scripts run etcd briefly as a test and then stop it,
+    after which the learner may not accept clients again until it is promoted.
     """
 
 

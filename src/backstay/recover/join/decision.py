@@ -1,5 +1,5 @@
-"""Pure functions that decide, from this host's view of the cluster, whether `recover` without options should join the
-other members.
+"""Pure functions that decide whether this host should join the other members when `recover` is run without options. The
+decision is based on this host's view of the cluster.
 """
 
 from typing import NamedTuple, assert_never
@@ -28,10 +28,12 @@ class JoinDecision(NamedTuple):
 
 
 def decide_join(state: ClusterState, *, prints_steps: bool) -> JoinDecision:
-    """Decide whether this host, the first member in `state`, should join the others. `prints_steps` is true for
-    distributions for which backstay only prints the commands.
+    """Decide whether this host should join the other members. It must be the first member in `state`. `prints_steps` is
+    true for distributions for which backstay only prints the commands.
 
-    Raises `ClusterHealthy`, `MembersDisagree` or `StartPrevented`.
+    Raises `MembersDisagree` if the members serve different data, and `StartPrevented` if the only problem is network
+    connectivity. With `prints_steps`, raises `ClusterHealthy` if a recovery would replace a cluster that is still
+    running.
     """
     own = state.members[0]
     serving, warning = serving_without(own, state.members), ""

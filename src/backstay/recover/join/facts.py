@@ -1,6 +1,7 @@
 """Gathers information from the cluster for a join, and rejects a join that is invalid or would put the cluster at risk.
+The checks are needed because a three-member cluster cannot tolerate another failure until the join has finished.
 
-This module is read-only. A three-member cluster cannot tolerate another failure until the join has finished.
+This module is read-only.
 """
 
 import contextlib
@@ -227,8 +228,8 @@ def _refuse_stranger(options: JoinOptions, members: Sequence[Member], *, waits: 
 
 
 def _refuse_old_cluster(options: JoinOptions, members: Sequence[Member], host: Host, host_facts: HostFacts) -> None:
-    """Raise `HostBound` if this host would rejoin the old cluster while its vote for another host to bootstrap a new
-    cluster is still in effect.
+    """Raise `HostBound` if the cluster to join is the old cluster and this host has voted for another host to bootstrap
+    a new one. The vote is still in effect, so this host must not rejoin the old cluster.
     """
     founder = voter_of(host, host_facts.cluster_name, host_facts.data_directory).founder
     old = set(stored(host_facts.data_directory).ids.values())
@@ -245,8 +246,8 @@ def _refuse_old_cluster(options: JoinOptions, members: Sequence[Member], host: H
 
 
 def _member_to_replace(options: JoinOptions, old: OldCluster, members: Sequence[Member]) -> Member | None:
-    """Return the old member that this host replaces, or None if there is none or the only match is an unstarted learner
-    that was added for this host.
+    """Return the old member that this host replaces, or None if there is none. A learner that was added for this host
+    but has not started yet does not count as an old member.
     """
     own_urls = set(old.own.peer_urls)
     own = next((member for member in members if own_urls & set(member.peer_urls)), None)

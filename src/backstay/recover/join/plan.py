@@ -34,7 +34,7 @@ class JoinPlan(new_host.InstallingPlan):
     other members' client URLs.
 
     `replaced` is the ID of the member to remove, or empty if there is none. `old_member` is the member ID in this
-    host's old data. `remaining` lists the members in the old data that are not in the cluster's member list.
+    host's old data. `remaining` lists the members of the old cluster that still need to join.
     """
 
     url: str
@@ -49,7 +49,9 @@ class JoinPlan(new_host.InstallingPlan):
     voters: tuple[str, ...] = ()
     """The names of the voting members that keep running during the join."""
     may_lose_writes: bool = True
-    """Whether the join may discard writes. False if the member's readable data contains no writes that the cluster is missing."""
+    """Whether the join may discard writes. False only if the member's readable data was checked and contains no writes
+    that the cluster is missing.
+    """
     gone: tuple[str, ...] = ()
     """The members that the operator has declared permanently lost. They are not included in `remaining`."""
     gives_up_data: bool = False

@@ -97,7 +97,9 @@ def write(work: Work[JoinPlan]) -> Result:
 
 
 def guard_manifest(work: Work[JoinPlan]) -> Result:
-    """Rewrite etcd's manifest so that it lists only this member."""
+    """Install the bootstrap guard: update etcd's configuration to list only this member, so that etcd does not create a
+    new cluster on an empty disk.
+    """
     return install_guard(work, work.plan.peer_urls)
 
 

@@ -142,27 +142,27 @@ class Candidate:
     files: MemberFiles | None = None
     """The member's files, set only if the source is a data directory."""
     backup: Candidate | None = None
-    """The base source, if this candidate is a point in time within a change archive or revision history. Only the base
-    source can be rolled forward.
+    """The backup that this candidate is built from. Set only if the candidate is a point in time within a change
+    archive or a backup's revision history. Only that backup, not the candidate itself, can be rolled forward.
     """
     successor: Candidate | None = None
     """The next backup in the same series."""
     remembered: LastBackup | None = None
     """The local record of this backup, set if this host took the backup from its own etcd and still has its fingerprint."""
     is_held: bool = False
-    """Whether the backup has a retention hold because it predates a history break."""
+    """Whether the backup has a retention hold because etcd appears to have lost data after it was taken (a history break)."""
     is_suspected: bool = False
     """Whether the retention hold is based only on a drop in the number of keys."""
     is_before_gap: bool = False
     """Whether later backups were taken without being compared with this backup."""
     is_released: bool = False
-    """Whether an operator has acknowledged a history break that followed this backup."""
+    """Whether an operator has acknowledged a data loss (history break) that occurred after this backup."""
     is_before_deletion: bool = False
     is_set_aside: bool = False
     """Whether this directory was moved aside by a recovery or a join."""
     is_last_resort: bool = False
-    """Whether this source is considered only when no other is usable, because it was abandoned or imported, has a
-    different cluster name or belongs to a spare host's backup lineage.
+    """Whether this source is considered only when no other source is usable. This applies if the source was abandoned
+    or imported, has a different cluster name or belongs to a spare host's series of backups.
     """
     history: Callable[[], Source] | None = None
     """A function that opens a change archive with its full revision history, which the fetched file does not contain."""
@@ -175,13 +175,15 @@ class Candidate:
     is_served: bool = False
     """Whether an etcd running on this data directory was seen responding to requests."""
     keeps_database: bool = False
-    """Whether the database remains a candidate even if its WAL or a backup contradicts it, so that the operator can
-    choose between the data that the members serve.
+    """Whether the database remains a candidate even if its WAL or a backup contradicts it. This lets the operator
+    choose between members that serve different data.
     """
     companions: Callable[[], Sequence[CompanionFile]] = tuple
     """A function that reads the certificates and configuration files stored with the backup."""
     may_have_deletion: bool = False
-    """Whether this is an extra backup whose revision history may contain the data from before an unacknowledged mass deletion."""
+    """Whether this is an extra backup that may contain the data from before a mass deletion. Set only while the
+    operator has not acknowledged the deletion.
+    """
     is_incomplete: bool = False
     """Whether the host that took the backup found that a control-plane file is missing from it."""
     extra_backup_warning: Callable[[], str] = str

@@ -51,9 +51,10 @@ IF_NEVER_USED = (
     "If you are sure that the cluster is new and has never stored a key, rename `member/` in each corrupt data "
     "directory and restart etcd"
 )
-"""The end of the advice to supply a backup. No backup exists if a power failure interrupted etcd's first start.
+"""The sentence that is appended when backstay advises the operator to supply a backup. It covers the case in which a
+power failure interrupted etcd's first start, so that no backup exists.
 
-Corrupt files do not show whether the cluster had data, so the operator must decide.
+backstay cannot tell from corrupt files whether the cluster had data, so the operator must decide.
 """
 
 Ask = Callable[[Sequence[str]], int | None]
@@ -66,8 +67,8 @@ CommandFor = Callable[[SourceOptions], Command]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OtherHostSources:
-    """The sources that `recover --hosts` found on the other hosts. `contained` lists the cross-host names of sources
-    that have no additional data.
+    """The sources that `recover --hosts` found on the other hosts. `contained` lists the sources whose data is already
+    contained in this host's WAL, identified by `Candidate.shared_name`.
     """
 
     contained: tuple[str, ...] = ()
@@ -107,7 +108,7 @@ class SourceChoice:
     """Whether the local member's data directory contains an empty or unrelated cluster."""
     lasting_keys: int = 0
     missing_keys: int | None = None
-    """The number of keys in `newest_backup`, excluding Events and leased keys, that are missing from the selected source."""
+    """The number of keys in `newest_backup` that are missing from the selected source. Events and leased keys are not counted."""
     newest_backup: str = ""
     compared: tuple[str, ...] = ()
     """The IDs of all sources that were considered."""
@@ -116,12 +117,14 @@ class SourceChoice:
     counted_keys: int | None = None
     """The key count to store in the `RecoveryRecord`, along with `continued` and `given_up`."""
     highest_revision: int = 0
-    """The highest revision among the backups that this host has taken."""
+    """The highest revision among the backups that this host has taken and, with `recover --hosts`, the revisions
+    reported by the other hosts.
+    """
     rolled_file: Path | None = None
     """The file produced by rolling forward, which exists only while the reader is open."""
     companions: Callable[[], Sequence[CompanionFile]] = tuple
     unread: UnreadBackup | None = None
-    """The backup that has yet to be fetched, set if `local` does not exist yet."""
+    """The backup that still has to be fetched. Set only if `local` does not exist yet."""
     recoveries: tuple[RecoveryRecord, ...] = ()
     needs_key: bool = False
     """Whether a source that may have more data was skipped because it requires a private key."""
@@ -315,8 +318,8 @@ def _leaves_log_out(chosen: Reading, own: MemberFiles) -> bool:
 
 
 def _against_newest_backup(comparison: SourceComparison, chosen: Reading) -> tuple[str, int | None]:
-    """Return the name of the newest backup that was compared and the number of its keys, excluding Events and leased
-    keys, that are missing from `chosen`.
+    """Return the name of the newest backup that was compared and the number of its keys that are missing from `chosen`.
+    Events and leased keys are not counted.
     """
     for backup in comparison.reader.candidates:
         if comparison.is_fresh(backup) and not comparison.is_fresh(chosen.candidate):
@@ -498,8 +501,8 @@ def _describe_lack(comparison: SourceComparison, other: Candidate, chosen: Known
 def _doubts(comparison: SourceComparison, reading: Reading, title: str) -> Iterator[str]:
     """Yield warnings about the selected source.
 
-    A backup taken by this host belongs to its cluster even if the host's CA has since changed, so that mismatch is only
-    a routine notice.
+    A backup that this host took belongs to the host's cluster even if the CA has changed since. In that case, the CA
+    mismatch is reported only as an informational notice.
     """
     state = reading.state
     if state.fingerprint.is_empty and reading.facts is not None and reading.facts.kubernetes_prefix:
@@ -521,8 +524,8 @@ def _doubts(comparison: SourceComparison, reading: Reading, title: str) -> Itera
 
 
 def _fates(comparison: SourceComparison, chosen: Candidate, released: Collection[Candidate]) -> Iterator[str]:
-    """Yield a notice of what will happen to each backup that is awaiting an operator's decision. A recovery releases
-    only the backups that its plan has listed or compared.
+    """Yield a notice for each backup that is being kept until the operator reviews it, stating whether it will expire
+    after the recovery. A recovery releases only the backups that its plan has listed or compared.
     """
     for backup in (one for one in comparison.reader.candidates if one is not chosen):
         is_released = backup in released or backup.is_before_proven_break
@@ -622,8 +625,8 @@ def _rows(comparison: SourceComparison, chosen: Reading) -> list[SourceRow]:
 
 
 def _seconds(row: SourceRow, end: datetime | None) -> int | None:
-    """Return the number of seconds (at least 1) from the time of `row` to the last write at `end`, or None if that
-    write is not later.
+    """Return the number of seconds (at least 1) from the time of `row` to the last write at `end`. Returns None if
+    either time is unknown or the write is not later.
     """
     if not row.time or end is None or end <= datetime.fromisoformat(row.time):
         return None

@@ -62,7 +62,9 @@ class SourceComparison:
         """The sources that may contain the cluster's data but cannot be read, with their errors."""
 
     def add(self, candidates: Iterable[Candidate]) -> None:
-        """Load `candidates` into the comparison. An older backup is loaded only if the backup after it is unusable."""
+        """Load `candidates` into the comparison. An older backup that is linked to a successor is loaded only if the
+        successor is excluded or unreadable.
+        """
         self.left_out = {
             one: why for one, why in self.left_out.items() if why is not _REPLACED
         }  # Reconsider sources that were excluded as replaced, because the data that replaced them may be corrupt.
@@ -78,8 +80,8 @@ class SourceComparison:
                 self.left_out[candidate] = reason
 
     def heads(self, candidates: Sequence[Candidate], *, skip_locked: bool = False) -> list[Candidate]:
-        """Return the sources that are not superseded by any other. Each is verified unless it requires a private key or
-        reading it is deferred.
+        """Return the sources that are not superseded by any other source. Each one is verified, unless it requires a
+        private key or its data will be read later.
         """
         while True:
             known = len(self.states), len(self.unreadable)
@@ -122,8 +124,8 @@ class SourceComparison:
         return self.reader.read(candidate)
 
     def not_contained_in(self, chosen: KnownState) -> list[Candidate]:
-        """Return the sources that have, or may have, cluster data that is missing from `chosen`. Corrupt snapshot files
-        are ignored.
+        """Return the sources that have, or may have, cluster data that is missing from `chosen`. Snapshot files that
+        are too corrupt to be compared are ignored.
         """
         contained = contained_in(chosen, list(self.states.values()))
         return [
@@ -136,7 +138,9 @@ class SourceComparison:
         ]
 
     def continued_by(self, chosen: KnownState) -> list[Candidate]:
-        """Return the compared backups that a recovery may release because `chosen` contains their data."""
+        """Return the compared backups whose data is contained in `chosen`. A recovery may release these backups, which
+        allows them to expire.
+        """
 
         def has_keys_of(backup: Candidate) -> bool:
             earlier = self.states[backup].fingerprint
@@ -149,9 +153,11 @@ class SourceComparison:
         return list(filter(has_keys_of, backups))
 
     def repair_values(self) -> None:
-        """Rebuild any data directory in which a value differs from a backup's at the same revision of the same history.
-        Such a difference indicates corruption, and backups are trusted because they have checksums, which etcd's
-        database does not.
+        """Try to rebuild each data directory that has a different value from a backup at the same revision of the same
+        history.
+
+        Such a difference indicates corruption. The backup is trusted because it has checksums, whereas etcd's database
+        does not.
         """
         backups = [state.fingerprint for candidate, state in self.states.items() if candidate.files is None]
         for candidate, state in list(self.states.items()):
@@ -159,8 +165,8 @@ class SourceComparison:
                 self.states[candidate] = self.reader.rebuild(candidate).state
 
     def settled_revisions(self, state: KnownState) -> tuple[int, int]:
-        """Return the range of revisions in the history of `state` in which backups were compared with each other and
-        there is no unacknowledged mass deletion.
+        """Return the first and last revision of the part of `state`'s history that needs no further checks. Within this
+        range, the backups have been compared with each other and no mass deletion is waiting to be acknowledged.
         """
         backups, held = self._backups_in(state)
         first = min((other.compared_since for other in backups if other.compared_since), default=0)
@@ -283,8 +289,8 @@ class SourceComparison:
         )
 
     def _add_state_of_recovery(self, candidate: Candidate) -> None:
-        """Add the revision of `candidate` that an earlier recovery restored, if that recovery's result has also been
-        lost. The recovery discarded only the later revisions, so this one is still a valid source.
+        """Add `candidate` at the revision to which an earlier recovery restored it, if the recovered data has since
+        been lost. That recovery discarded only the later revisions, so this revision is still a valid source.
         """
         recovery = self._last_recovery_after(candidate, candidate.revision)
         if recovery is None or self._has_result_of(recovery) or candidate in self._rewound:

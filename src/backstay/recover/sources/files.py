@@ -30,8 +30,8 @@ from backstay.verdict.source_options import SourceOptions
 
 _READ_FILES = 16
 _READ_BYTES = 128 << 20
-"""The number of bytes per directory that are always compared. Beyond this limit, an older backup is read only if its
-revision history may differ.
+"""The number of bytes of unencrypted backups that are compared in each directory. Beyond this limit, an older backup is
+read only if it is on hold or its revision history may differ.
 """
 _OLDER_FILES = 200
 
@@ -92,8 +92,8 @@ def find_plain_copies(store: BlobStore, location: str, cluster: str, unpacking: 
 
 
 def _open_questions(directory: Path) -> tuple[set[str], list[str]]:
-    """Return the names of the files in `directory` that are on hold because of suspected data loss, and the names of
-    those that were never compared with a later backup.
+    """Return two collections of file names from `directory`: the backups that are on hold because data loss is
+    suspected, and the backups that were never compared with a later one.
     """
     with suppress(errors.BackstayError):  # Unreadable directories are reported by `find_files`.
         destination = Destination(LocalStore(directory))
@@ -118,8 +118,8 @@ def _of_found_file(file: backup_files.BackupFile, suspected: Collection[str], un
 
 
 def _as_series(files: Sequence[tuple[Candidate, int]]) -> Iterator[Candidate]:
-    """Link older files to their successors so that they need not all be read. Files are not linked across a drop in
-    revision or size. `files` must be sorted newest first.
+    """Link older files to their successors so that they need not all be read. Two files are not linked if the revision
+    decreased or the size fell by more than half between them. `files` must be sorted newest first.
     """
     later: Candidate | None = None
     total = later_size = 0

@@ -34,7 +34,7 @@ class Inventory:
     """The recovery sources found on one host.
 
     `known` lists the sources that the host has compared, and `dismissed` lists those that have no additional data. Both
-    use cross-host names.
+    identify a source by its `shared_name`, which is the same on all hosts.
     """
 
     sources: tuple[Source, ...] = ()
@@ -58,8 +58,8 @@ class Inventory:
 
 
 def sources_of(comparison: SourceComparison, candidates: Sequence[Candidate], host: str) -> dict[Source, Candidate]:
-    """Return the local member's data, the sources that are not contained in any other source on this host, and the
-    sources that require a private key.
+    """Return this host's sources for the cluster assessment. These are the local member's data, the sources that no
+    other local source contains, and the encrypted sources that could be relevant but require a private key.
     """
     usual = [candidate for candidate in candidates if not candidate.is_last_resort]
     heads = comparison.heads(usual)
@@ -210,10 +210,10 @@ def _is_released(comparison: SourceComparison, candidate: Candidate) -> bool:
 
 
 def _accepted_backup(comparison: SourceComparison, released: Sequence[Candidate]) -> list[Candidate]:
-    """Return the newest backup taken after an intentional deletion, which the operator accepted by allowing the sources
-    in `released` to expire. The deleted keys must not be restored.
+    """Return the newest backup that was taken after an intentional deletion of the cluster's data. The operator
+    accepted the deletion by allowing the sources in `released` to expire, so the deleted keys must not be restored.
 
-    If an earlier recovery restored that empty data, it has already abandoned the other sources.
+    If an earlier recovery restored the empty data, that recovery has already discarded the other sources.
     """
     states = comparison.states
 
@@ -231,8 +231,9 @@ def _accepted_backup(comparison: SourceComparison, released: Sequence[Candidate]
 
 
 def _is_empty_on_purpose(comparison: SourceComparison, candidate: Candidate) -> bool:
-    """Check whether `candidate` appears to be intentionally empty: some host has backed up the empty cluster, no backup
-    is on hold, and no storage location that might contain a hold is unreachable.
+    """Check whether `candidate` appears to be intentionally empty. This requires that some host has backed up the empty
+    cluster and that no backup is on hold. All storage locations must also be reachable, because any of them could
+    contain a hold.
     """
     state = comparison.states[candidate]
     backups = (known for one, known in comparison.states.items() if one.remembered or one.kind is Kind.BACKUP)
@@ -255,8 +256,8 @@ def _unreachable_histories(comparison: SourceComparison, head: Candidate) -> lis
 
 
 def _is_outdone(comparison: SourceComparison, locked: Candidate, best: Candidate) -> bool:
-    """Check whether the local member's complete WAL continues the backup series that the encrypted backup `locked`
-    belongs to, so that the backup need not be read. The plan still lists it.
+    """Check whether the encrypted backup `locked` can be left unread. This is the case if it belongs to a series of
+    backups that the local member's complete WAL continues. The plan still lists the backup.
     """
     if locked.is_before_proven_break or locked.is_before_gap or not comparison.is_own(best):
         return False

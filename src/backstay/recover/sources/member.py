@@ -38,8 +38,8 @@ class LocalMember:
     authorities: tuple[x509.Certificate, ...] = ()
 
     def has_other_authority(self, published: bytes) -> bool:
-        """Check whether none of the CAs in `published` belongs to this cluster. Public keys are compared because a
-        renewed certificate keeps its key.
+        """Check whether all CAs in `published` belong to other clusters. Returns False if either side has no CAs.
+        Public keys are compared because a renewed certificate keeps its key.
         """
         theirs = [other.public_key() for other in certificates_in(published)] if self.authorities else []
         return bool(theirs) and not any(own.public_key() in theirs for own in self.authorities)

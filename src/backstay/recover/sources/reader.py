@@ -130,8 +130,8 @@ class Reader(Closing):
         self.candidates = sorted(candidates, key=lambda candidate: candidate.time or _NEVER, reverse=True)
         """The candidates, sorted newest first."""
         self.alternatives: list[Candidate] = []
-        """An alternative for each salvaged data directory: a backup rolled forward with the readable part of the
-        directory's WAL. Either may contain keys that the other is missing.
+        """The alternatives to salvaged data directories. Each is a backup rolled forward with the readable part of the
+        directory's WAL. The alternative and the salvaged data may each contain keys that the other is missing.
         """
         self.damaged: set[Candidate] = set()
         """The data directories that were found to be corrupt."""
@@ -371,8 +371,9 @@ class Reader(Closing):
     def _apply_log(
         self, directory: Candidate, base: Reading | None, failed: list[str], *, is_only_base: bool = False
     ) -> Reading | None:
-        """Replay the WAL of `directory` on top of `base`, falling back to an empty database and then to a backup. The
-        reason for each failed verification is appended to `failed`.
+        """Replay the WAL of `directory` on top of `base`. Unless `is_only_base` is set, fall back to an empty database
+        and then to a backup. If the WAL cannot be replayed on `base` or on a backup, the reason is appended to
+        `failed`.
         """
         files = directory.files
         assert files is not None

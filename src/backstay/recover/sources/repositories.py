@@ -49,8 +49,10 @@ from backstay.verdict.source_options import SourceOptions
 
 MOST_HISTORIES = 8
 BACKUPS_PER_HISTORY = 3
-"""The number of backups to consider per revision history; older ones are fallbacks if the latest is corrupt. Extra
-backups do not displace regular ones because they depend on the same full backup.
+"""The number of backups to consider per revision history. The older ones are fallbacks in case the latest is corrupt.
+
+The same number of regular backups is always considered too, because the extra backups taken between them depend on the
+same full backup.
 """
 
 
@@ -103,8 +105,8 @@ class Backups:
         of_spares = self._of_spares()
         histories = sorted(self._histories(), key=lambda history: history[-1].lineage not in of_spares)
         for number, history in enumerate(reversed(histories)):
-            # If the last backup of a revision history was put on hold, the cluster has since diverged from that
-            # history.
+            # A released backup was once on hold. If it is the last backup of a revision history, the cluster has since
+            # left that history.
             is_settled = number > 0 and history[-1].id in released
             is_settled |= self._is_old_import(history[-1]) and held.isdisjoint(point.id for point in history)
             backups = replace(
@@ -146,10 +148,10 @@ class Backups:
         return {point.id for point in (*history[-BACKUPS_PER_HISTORY:], *regular[-BACKUPS_PER_HISTORY:])}
 
     def _is_old_import(self, point: Manifest) -> bool:
-        """Check whether `point` is an imported snapshot that predates a backup taken by a host.
+        """Check whether `point` is an imported snapshot that is older than a backup taken by a host.
 
-        Without a private key, an import can be recognised only by its missing comparison with the previous backup,
-        which backups from the earliest releases are also missing.
+        Without a private key, the only sign of an import is that it was not compared with the previous backup. Backups
+        taken by the earliest releases were not compared either, so they look the same.
         """
         if point.comparison is not None or any(backup.id == point.id for backup in self.remembered):
             return False
@@ -257,8 +259,8 @@ class Backups:
         return LocalSource(plan.target, fetched=directory, is_read_back=True)
 
     def _completed_companions(self, point: Manifest) -> Sequence[CompanionFile]:
-        """Return the control-plane files of `point`. If a manifest or key is missing, it is taken from the same host's
-        last complete backup.
+        """Return the control-plane files of the backup `point`. If the backup is missing a static pod manifest or a key
+        file, that file is taken from the same host's last complete backup.
         """
         own = self._companions(point)
         before = (one for one in self.points[: self.points.index(point)] if one.writer == point.writer)

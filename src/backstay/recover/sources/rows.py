@@ -30,8 +30,8 @@ class SourceRow:
     problem: str = ""
     keys: int | None = None
     repository: str = ""
-    """The repository, set if the source is a backup stored in one or was rolled forward from such a backup.
-    `backup_time` is the time of that backup.
+    """The repository that contains the source, if the source is a backup or was rolled forward from one. `backup_time`
+    is the time of that backup.
     """
     backup_time: str = ""
     added_log: str = ""

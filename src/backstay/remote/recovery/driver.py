@@ -105,7 +105,8 @@ class Driver:
         self._had_ended = False
 
     def take_over(self) -> None:
-        """Lock all hosts and read the progress of the most recent plan. Every command calls this first.
+        """Lock all hosts, unless this is a dry run, and read the progress of the most recent plan. Every command calls
+        this first.
 
         Raises `HostUnreachable`, `HostsDiffer` or `RecoveryUnfinished`.
         """
@@ -126,11 +127,15 @@ class Driver:
         return now.strftime(ID_FORMAT)
 
     def provide(self, source: SourceOptions) -> SourceOptions:
-        """Return the --from source in a form that the hosts can open."""
+        """Return the --from source in a form that the hosts can open. Subclasses may override this; by default the
+        source is unchanged.
+        """
         return source
 
     def checked(self, plan: ClusterPlan) -> ClusterPlan:
-        """Run any cluster-wide checks on a new plan and return the plan."""
+        """Return a new plan after running cluster-wide checks on it. Subclasses may override this; by default there are
+        no such checks.
+        """
         return plan
 
     def plan_to_resume(self) -> ClusterPlan:
@@ -159,8 +164,8 @@ class Driver:
         return replace(plan, replaces_serving=tuple(self._parts[name].member for name in serving))
 
     def plan_to_roll_back(self, cluster_name: str) -> tuple[ClusterPlan, list[RollbackLoss]]:
-        """Check that all hosts can be rolled back, and return the most recent plan with the writes that would be lost.
-        Raises `RecoveryAbsent` or `RollbackRefused` otherwise.
+        """Return the most recent plan and the writes that rolling it back would lose. Raises `RecoveryAbsent` if there
+        is no plan to roll back, or `RollbackRefused` if the hosts cannot be rolled back.
         """
         plan = self._last_plan
         self._assign_parts(plan)
@@ -214,7 +219,9 @@ class Driver:
     # Implementation of the `Ending` protocol.
 
     def outcome_of(self, report: ClusterReport | ClusterRollback) -> RecoverySummary | None:
-        """Return the outcome reported by the host that created the cluster, or otherwise by the last host that joined."""
+        """Return the outcome to record. For a recovery, this is the outcome on the host that created the cluster, or on
+        the last host that joined if no cluster was created. Returns None if the recovery had already finished.
+        """
         if isinstance(report, ClusterRollback):
             return RecoverySummary(ROLLED_BACK)
         if self._had_ended:
@@ -363,10 +370,11 @@ class Driver:
         return votes
 
     def _refuse_second_bootstrap(self) -> None:
-        """Raise `RecoveryOvertaken` if another host has started its recovery although the founding host has not.
+        """Raise `RecoveryOvertaken` if another host has started its recovery before the host that is meant to create
+        the new cluster.
 
-        This means that the founding host has lost its journal or that an operator has continued manually. Bootstrapping
-        again would create two clusters.
+        This means that the latter has lost its journal or that an operator has continued manually. Bootstrapping again
+        would create two clusters.
         """
         if begun := [name for name, progress in self._progress.items() if progress.has_begun]:
             raise errors.RecoveryOvertaken(
@@ -494,7 +502,8 @@ class Driver:
             yield
         except errors.BackstayError as problem:
             new_plan = f"start a new recovery with `{self._command(Command(''))}`"
-            if isinstance(problem, errors.SourceChanged):  # --resume would find the same changed data
+            # Resuming would fail again because the source data has changed.
+            if isinstance(problem, errors.SourceChanged):
                 self._hosts.attempt(lambda host: host.call(record_event, Event.BEGIN_ROLLBACK), self._parts)
                 problem.next_step = f"roll back with `{self._command(Command(' --rollback'))}`; then {new_plan}"
             elif self._has_failed_for_good():

@@ -123,13 +123,16 @@ def inspect_host(session: Session, request: Request, name: str) -> HostState:
 
 
 def find_refusal(session: Session, request: Request) -> str:
-    """Return the reason why this host's API server is not ready although its etcd member is healthy."""
+    """Return the reason why this host's API server is not ready even though its etcd member is healthy, or "" if there
+    is no problem.
+    """
     return why_api_server_unready(this_host(session, request).facts(), session.host, session.clock)
 
 
 def wait_for_kubectl(session: Session, request: Request, unrouted: str) -> str:
     """Wait for kubectl to work on this host after a recovery, and return the reason if it does not. The check is
-    skipped if kubectl uses `unrouted`, an address already reported as not reaching the cluster.
+    skipped if kubectl uses the address `unrouted`, because that address has already been reported as not reaching the
+    cluster.
     """
     return replace(this_host(session, request), unrouted=unrouted).wait_for_kubectl()
 
@@ -173,15 +176,15 @@ def hash_own_member(session: Session, request: Request, member: MemberState, rev
 
 
 def ask_members(session: Session, request: Request, members: tuple[Member, ...]) -> tuple[MemberState, ...]:
-    """Query, from this host, the members whose hosts backstay is not connected to."""
+    """Query `members` from this host. This is used for members on hosts that backstay is not connected to."""
     return peers.ask_members(members, this_host(session, request).facts().etcd, session.clock)
 
 
 def list_sources(session: Session, request: Request, member: MemberState, reads_values: bool) -> Inventory:
     """Return the local member's data and the sources that are not contained in any other source on this host.
 
-    Values are hashed only if `reads_values` is true, because this is slow and needed only when the operator has to
-    choose a source.
+    The etcd values are hashed only if `reads_values` is true. Hashing is slow, and is needed only when the operator has
+    to choose a source.
     """
     here = this_host(session, request)
     here.tools.progress.begin("comparing the sources", None)
@@ -217,8 +220,8 @@ def list_sources(session: Session, request: Request, member: MemberState, reads_
 
 
 def _locked_base(comparison: SourceComparison, member: MemberState, sources: list[Source]) -> list[Source]:
-    """Return a placeholder source for the encrypted backups that the member's WAL might roll forward, or an empty list
-    if they are not needed.
+    """Return a placeholder source that represents an encrypted backup rolled forward with the member's WAL. The list is
+    empty if no encrypted backup is needed.
     """
     lacks_key = any(isinstance(comparison.reader.known(one), LOCKED) for one in comparison.reader.candidates)
     if not lacks_key or member.log.last == NO_ENTRY or any(source.is_complete for source in sources):
@@ -250,8 +253,9 @@ def _watch(
 
 
 def _may_elect(facts: HostFacts) -> bool:
-    """Check whether a majority of the voting members is listening. Otherwise no election can succeed, and waiting for
-    one only prolongs the outage.
+    """Check whether a leader election could succeed, because waiting for one that cannot only prolongs the outage. This
+    requires a majority of the voting members to be listening. It is assumed to be true for a single member, or if etcd
+    has its own network namespace.
     """
     voters = [member for member in members_on_disk(facts.etcd) if not member.is_learner]
     if len(voters) < 2 or facts.etcd.has_own_network:

@@ -1,8 +1,8 @@
 """Stores the confirmed multi-host plan on each host, so that it can be resumed or rolled back from any machine
 (docs/formats/hosts.md).
 
-This journal does not record individual steps. They are recorded in the host's own recovery journals, starting after the
-journal that this one's first line refers to.
+Individual steps are recorded in the host's own recovery journals instead. The first line of this journal identifies the
+last recovery journal that existed before the plan, so all later ones belong to the plan.
 """
 
 from collections.abc import Collection

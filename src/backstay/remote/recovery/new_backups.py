@@ -35,8 +35,8 @@ def start_new_backups(
     """Configure backups on the `new` hosts, using the recovery kits in `identities`, and return a note describing the
     result.
 
-    Errors are reported in the note instead of being raised, because the cluster itself is working. The hosts receive
-    the storage credentials of a surviving host, or otherwise those in `variables`.
+    Errors are reported in the note instead of being raised, because the cluster itself is working. The new hosts
+    receive the storage credentials of a surviving host. If there are none, they receive the credentials in `variables`.
     """
     names = ", ".join(new)
     command = suggest(OWN, "backstay deploy systemd {} --start --root-key KIT", hosts.option)

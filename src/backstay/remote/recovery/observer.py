@@ -56,8 +56,8 @@ class Observation:
         )
 
     def seen_from(self, founder: str) -> OtherHostSources:
-        """Return what the founding host needs to know about the other hosts to report the data loss and record which
-        sources are abandoned.
+        """Return the information about the other hosts that `founder`, the host that creates the new cluster, needs. It
+        uses this to report the data loss and to record which sources are abandoned.
         """
         state, others = self.state, [found for host, found in self.inventories.items() if host != founder]
         of_members = [source for source in state.sources if source.is_own and source.state is not None]
@@ -135,7 +135,9 @@ def is_entry_of(entry: Member, member: MemberState) -> bool:
 
 
 def _with_hashes(hosts: Hosts, request: Request, cluster: Mapping[str, HostState]) -> dict[str, HostState]:
-    """Return the members of a running cluster with their hashes at the highest revision, which a member may not have reached."""
+    """Return the members of a running cluster, each with its hash at the highest revision that any of them reported. A
+    member that has not reached that revision may have no hash.
+    """
     revision = max(state.member.revision for state in cluster.values())
     if len(cluster) < 2 or not revision:
         return {}

@@ -63,8 +63,8 @@ def check_hosts(hosts: Hosts, request: Request, names: Iterable[str]) -> ClientA
 
 
 class LaterPki:
-    """Restores the backed-up certificates and keys that an earlier recovery did not install. `plan` is None if no host
-    needs them.
+    """Restores the backed-up certificates and keys after a recovery that did not install them. `plan` is None if no
+    host needs them.
 
     The constructor raises `MembersUnaccounted`, `RepairRefused` or `StartPrevented` if they cannot be restored.
     """
@@ -168,7 +168,9 @@ def check_later(session: Session, request: Request) -> tuple[str, tuple[str, ...
 
 
 def store_later(session: Session, saved: SavedControlPlane) -> None:
-    """Store the backed-up control-plane files on this host, which does not have them yet if it was joined manually."""
+    """Store the backed-up control-plane files on this host. A host that was joined to the cluster manually does not
+    have them yet.
+    """
     session.keep_log("recover")
     _later_pki(session).store(saved)
 
@@ -184,8 +186,8 @@ def restart_later(session: Session, request: Request) -> None:
 
 
 def _later_pki(session: Session) -> SavedPki:
-    """Return the stored certificates and keys, which are attached to the most recent recovery so that rolling it back
-    removes them. Raises `RecoveryAbsent` if there has been no recovery.
+    """Return the stored certificates and keys. They are kept with the journal of the most recent recovery, so that
+    rolling that recovery back also removes them. Raises `RecoveryAbsent` if there has been no recovery.
     """
     if (awaited := awaited_pki(session.host, session.disk, session.clock.now())) is not None:
         return awaited

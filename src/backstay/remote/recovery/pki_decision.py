@@ -43,7 +43,7 @@ class PkiDecider:
         lockout = self.preview.lockout
         if self.hosts.statefulset or self.founder not in self.installed:
             return PkiDecision(omissions=lockout.notices)
-        # If the founding host already has the CAs of the recovered data, reinstalled hosts take theirs from it.
+        # If the founding host already has the CAs that match the recovered data, copy its CAs to any reinstalled hosts.
         saved = lockout.saved or self._files_of_founder()
         examined = examine_hosts(self.hosts, self.request, self.installed, saved) if saved.files else {}
         differing = {name: host for name, host in examined.items() if host.differs}

@@ -104,8 +104,9 @@ class ClusterPlan:
     this field.
     """
     keeps_served_data: bool = False
-    """Whether the founding member was serving requests, in which case the data that it served is the source. This must
-    be recorded because it cannot be determined after the member is stopped.
+    """Whether the member on the founding host was serving requests when the plan was made. If so, using its own data as
+    the source means using the data that it served. This is recorded because it cannot be determined after the member
+    has been stopped.
     """
     unreadable: tuple[str, ...] = ()
     """Human-readable descriptions of the values that an API server will be unable to decrypt."""
@@ -124,9 +125,9 @@ class ClusterPlan:
         """The members that cannot start another cluster, because they are lost or this command holds the lock on their
         host.
 
-        Each host is identified by both its member name and its peer URLs, because the cluster may not list it under
-        that name if it never started or was rebuilt under another name. etcd's default peer URL is excluded because it
-        does not identify a host.
+        Each host is identified by both its member name and its peer URLs. The name alone is not enough if the member
+        never started or was rebuilt under another name. etcd's default peer URL is excluded because it does not
+        identify a host.
         """
         urls = (url for host in self.hosts for url in host.peer_urls if url != DEFAULT_PEER_URLS)
         return (*self.gone, *(host.member for host in self.hosts), *urls)

@@ -119,7 +119,8 @@ class Planner:
             lambda host: host.call(has_changed, request, seen[host.name].stamp, state.is_empty(seen[host.name].member)),
             replaced,
         )
-        # The data loss check compared the joining members with the data that the kept members were serving.
+        # Also check the members that keep running, because the data loss check compared the joining members with their
+        # data.
         kept = [part.host for part in plan.doing(Action.KEEP) if part.member]
         answers |= self._hosts.run(
             lambda host: host.call(has_gone_back, request, seen[host.name].stamp, seen[host.name].member.revision), kept
@@ -484,8 +485,8 @@ def _situation(members: Members, *, is_named: bool, is_reinstalled: bool) -> str
 
 
 def _holders_text(state: ClusterState, source: Source) -> str:
-    """Return a suffix for a source's description that lists the members that have its data, so that a single member is
-    not mistaken for a majority.
+    """Return a suffix for the description of `source`, listing the members that have its data. This prevents the
+    operator from mistaking a single member for a majority.
     """
     holders = members_with(state, source)
     serving = description.names_of(tuple(member for member in holders if member.serves))
@@ -506,7 +507,9 @@ def _locked_in(verdict: Verdict) -> list[Source]:
 
 
 def _source_of(preview: RecoverPlan, state: ClusterState, founder: str, *, has_own_log: bool) -> Source:
-    """Build a `Source` from the founding host's plan. It never represents the data of a cluster that keeps running."""
+    """Build a `Source` from the founding host's plan. The result is never marked as a member's own data, so it is not
+    mistaken for the data of a cluster that can keep running.
+    """
     member: MemberState = state.member_on(founder)
     own = state.data_of(member)
     is_known = has_own_log and own is not None and own.fingerprint.revision == preview.revision_before

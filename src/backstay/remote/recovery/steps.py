@@ -1,5 +1,5 @@
-"""The recovery steps that run on each host after the plan is confirmed. Each step checks the host's journals first, so
-the driver can safely repeat it.
+"""The recovery steps that run on each host after the plan is confirmed. The driver can safely repeat a step, because
+the host's journals record what has already been done.
 """
 
 from collections.abc import Mapping
@@ -61,8 +61,8 @@ def stop_api_server(session: Session) -> None:
 
 
 def start_api_server(session: Session) -> None:
-    """Restart the API server and the controllers. Wait for the API server to become ready, unless the plan has values
-    that it cannot decrypt.
+    """Restart the API server and the controllers. Then wait for the API server to become ready, unless the plan reports
+    values that an API server cannot decrypt.
     """
     host = _api_server_host(session)
     host.start()
@@ -163,8 +163,8 @@ def _join(
 
 
 def back_up(session: Session, request: Request) -> RecoveryBackup:
-    """Take a backup after the recovery. Each host needs its own because it cannot read other hosts' backups without a
-    private key.
+    """Take a backup after the recovery. Each host needs its own backup, because it cannot read other hosts' backups
+    without a private key.
     """
     return back_up_recovered(this_host(session, request).sources, session.host, session, request.data_dir)
 
@@ -269,9 +269,10 @@ def _finish[Report: (RecoverReport, JoinReport)](
 
 
 def _refuse_other_result(confirmed: PlannedSource, plan: RecoverPlan) -> None:
-    """Raise `SourceChanged` if `plan` would restore different data, or lose more, than the operator confirmed.
+    """Raise `SourceChanged` if `plan` would restore different data from what the operator confirmed, or would lose more
+    data.
 
-    The only change allowed is growth of a member's WAL before its etcd was stopped.
+    The only exception is that a member's WAL may have grown between the confirmation and the time its etcd was stopped.
     """
     if plan.revision_before < confirmed.revision or (plan.revision_before > confirmed.revision and not plan.adopts_log):
         why = f"revision {plan.revision_before} instead of {confirmed.revision}"

@@ -29,7 +29,8 @@ def tunnels_to(members: Sequence[str], session: Session, url: str, begun: JoinPl
     """Open a tunnel to each of `members` and yield their local URLs, or yield only `url` if there are no members. Runs
     on the joining host and may raise `HostRefused`.
 
-    A resumed join reuses the same ports because its URLs are recorded in the plan `begun`.
+    `begun` is the plan of an interrupted join, if there is one. Its URLs are recorded in the plan, so the same ports
+    are used again.
     """
     if not members:
         yield (url,)

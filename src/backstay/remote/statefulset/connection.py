@@ -135,8 +135,8 @@ def connect(
 ) -> Iterator[Volumes]:
     """Start a Job for each volume and yield the sessions. The Jobs are deleted when the `with` block exits.
 
-    During a recovery, `Usage` and `LayoutUnsupported` are raised; otherwise a pod that no Job can examine is reported
-    as unreachable. If `needs_volumes` is false, the Jobs only communicate with the members.
+    A pod that cannot be examined by a Job is reported as unreachable. During a recovery, errors such as `Usage` and
+    `LayoutUnsupported` are raised instead. If `needs_volumes` is false, the Jobs only communicate with the members.
     """
     try:
         cronjob = find_cronjob(statefulset)

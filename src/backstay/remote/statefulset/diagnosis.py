@@ -176,7 +176,7 @@ def _with_log(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
 
 def _inspect_pod_command(volumes: Volumes, row: HostDiagnosis, diagnosed: DiagnosedCause) -> str:
     """Return a `kubectl describe pod` command, which shows the pod's limits, node and PVC. The pod's log is already in
-    the fact sheet.
+    the fact sheet. Returns "" if the cause is client requests or is unknown.
     """
     if diagnosed.cause in (Cause.REQUESTS, Cause.UNKNOWN):
         return ""

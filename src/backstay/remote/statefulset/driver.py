@@ -37,8 +37,8 @@ _OLDEST_IMAGE = (3, 6)
 
 
 class StatefulSetDriver(Driver):
-    """Runs a recovery on the pods of a StatefulSet. All volumes must be reachable, because a pod whose volume backstay
-    cannot control might start with the old data.
+    """Runs a recovery on the pods of a StatefulSet. All volumes must be reachable, because a pod might otherwise start
+    with its old data.
     """
 
     def __init__(self, volumes: Volumes, request: Request, gone: tuple[str, ...], administrator: str) -> None:
@@ -104,8 +104,8 @@ class StatefulSetDriver(Driver):
         return super()._join(name, first, url, member)
 
     def _run_step[T](self, step: Callable[[], T]) -> T:
-        """Run a step, retrying if etcd restarts. Startup scripts may restart etcd after it has begun serving; Bitnami's
-        does so on pod 0 after setting the password.
+        """Run a step, retrying it if etcd restarts. A startup script may restart etcd after it has begun serving
+        requests. For example, Bitnami's script does this on pod 0 after setting the password.
         """
         with contextlib.suppress(*_DURING_RESTART):
             return step()  # The first attempt may take longer than the retry timeout, so it is not counted against it.

@@ -53,8 +53,8 @@ def volume_job(
     # Use the running pod's options, because the template may be newer or may not include changes made at admission.
     if selinux := fixed_options(running, etcd["name"]):
         security = security | {"seLinuxOptions": selinux}
-    # A ResourceQuota may require a CPU limit. In that case etcd's container has one to copy, unless a LimitRange sets a
-    # default.
+    # A ResourceQuota may require a CPU limit, so copy the limit from etcd's container. If that container has none,
+    # either none is required or a LimitRange sets a default.
     limits = {key: value for key, value in mapping(etcd, "resources", "limits").items() if key == "cpu"}
     own = {"app.kubernetes.io/name": "backstay", "app.kubernetes.io/component": "volume"}
     # The NetworkPolicy in Bitnami's chart allows traffic from pods with this label.
@@ -136,7 +136,7 @@ def _security_context(pod: JsonObject, etcd: JsonObject, status: JsonObject) -> 
 
 def _variables(etcd: JsonObject, pod: JsonObject) -> Iterator[JsonObject]:
     """Yield etcd's environment variables with the values that they have in `pod`. The pod IP can change, so it is
-    replaced with 0.0.0.0.
+    replaced with 0.0.0.0. PATH, TMPDIR and variables that refer to container resources are omitted.
     """
     fields = {"metadata.name": pod["metadata"]["name"], "status.podIP": "0.0.0.0"}
     for part in ("labels", "annotations"):

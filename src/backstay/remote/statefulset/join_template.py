@@ -82,8 +82,8 @@ class JoinTemplate:
         self._change(self._editing)
 
     def revert(self) -> None:
-        """Restore the original pod template, and label the new pod with that template's revision so that a later update
-        does not replace it.
+        """Restore the original pod template. The new pod is labelled with that template's revision so that a later
+        rolling update does not replace it.
         """
         manifest = self._observed()
         revision = text(_note_of(manifest), "revision")

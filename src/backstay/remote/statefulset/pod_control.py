@@ -1,8 +1,8 @@
 """Stops and starts individual pods of a StatefulSet, although Kubernetes provides only a replica count.
 
-A pod that must exist but must not run is *parked*: its container image, the only mutable setting, is replaced with
-backstay's image, which contains neither etcd nor a startup script. To start a parked pod, it is deleted and recreated,
-which also resets the kubelet's restart back-off.
+A pod that must exist but must not run is *parked*: its container image is replaced with backstay's image, which
+contains neither etcd nor a startup script. This works because the image of an existing pod can be changed, unlike its
+command. To start a parked pod, backstay deletes and recreates it, which also resets the kubelet's restart back-off.
 """
 
 import threading

@@ -60,8 +60,8 @@ def data_cell(statefulset: StatefulSet, name: str) -> list[Cell]:
 def ends_with_pod(statefulset: StatefulSet, name: str) -> bool:
     """Check whether etcd's data is on ephemeral storage that is deleted with the pod.
 
-    Returns False if the pod has a PVC and settings that are not visible in the template, because they may place the
-    data on that PVC.
+    Returns False if the pod has a PVC and also reads settings from `envFrom` or a configuration file. Such settings are
+    not visible in the template and may place the data on that PVC.
     """
     has_other_settings = "envFrom" in statefulset.container or "config-file" in _flags(statefulset)
     if has_other_settings and statefulset.claims_of(name):
@@ -70,7 +70,9 @@ def ends_with_pod(statefulset: StatefulSet, name: str) -> bool:
 
 
 def place_of_data(statefulset: StatefulSet, name: str) -> str:
-    """Describe the volume that contains --data-dir, or return "" if a script or configuration file sets that flag."""
+    """Describe where etcd's data directory is stored. Returns "" if the container has mounts but the value of
+    --data-dir is unknown, for example because a script or configuration file sets it.
+    """
     directory = _flags(statefulset).get("data-dir", "")
     mounts = mappings(statefulset.container, "volumeMounts")
     if not directory.startswith("/") or "$" in directory:
@@ -176,8 +178,8 @@ def _supervisor(
 
 
 def _last_warning(statefulset: StatefulSet, name: str, now: float) -> str:
-    """Return the latest recent Warning Event for an object. BackOff Events have the lowest priority because they are a
-    consequence of other failures.
+    """Return the message of the latest Warning Event for an object in the last hour, or "". BackOff Events have the
+    lowest priority because they are a consequence of other failures.
     """
     events: list[JsonObject] = []
     with contextlib.suppress(BackstayError):

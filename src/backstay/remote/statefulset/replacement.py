@@ -30,8 +30,8 @@ from backstay.text.values import MemberId
 from backstay.verdict.state import MemberState
 
 _WITHOUT_DATA = re.compile("has already been bootstrapped|tocommit.* is out of range|permanently removed from")
-"""The errors that etcd logs when it starts without a WAL in a cluster that already knows its member ID. After an
-earlier replacement, that ID is reported as removed.
+"""The errors that etcd logs when it starts without a WAL in a cluster that already knows its member ID. If the member
+has been replaced before, etcd reports that the ID was permanently removed.
 """
 _LINES_OF_A_START = 100
 _FEWEST_MEMBERS = 3

@@ -52,8 +52,8 @@ class Sealing(NamedTuple):
 def write_batch(
     records: Sequence[StoredRecord], notes: Notes, sealing: Sealing, *, salt: bytes, spill: Path
 ) -> WrittenRun:
-    """Write an archive batch containing `records`, which must be sorted by key. The `content` and `records` fields of
-    `notes` are filled in automatically.
+    """Write an archive batch containing `records`, which must be sorted by key. The `content` field of `notes` is
+    computed here, and so is its `records` field if it is not set.
     """
     notes = replace(notes, records=notes.records or len(records))
     return write_log(

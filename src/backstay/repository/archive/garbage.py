@@ -24,8 +24,8 @@ def garbage_batches(
 ) -> dict[str, list[Blob]]:
     """Return the unneeded archive batches among `candidates`, keyed by the ID of the backup that they follow.
 
-    `stored` lists the objects under `runs/` and may also include the manifests. Without a private key, only batches
-    that follow backups whose revision history has been pruned are found.
+    `stored` lists the objects under `runs/` and may also include the manifests. Without a private key, a batch can be
+    identified as unneeded only if its backup's revision history has been pruned.
     """
     archive = ArchiveReader(repository, catalogue.points, stored)
     found: dict[str, list[Blob]] = {}
@@ -43,8 +43,8 @@ def _garbage_of(
     states, sizes = lineage.states, archive.sizes(lineage.id)
     points = {point.sequence: point for point in states.points}
     signed = {manifest.sequence: manifest for manifest in lineage.manifests}
-    # A commit alone does not justify deleting batches, because it may be undone or may come from an attacker. Only the
-    # absence of the backup's data files is conclusive.
+    # A manifest that expires a backup is not enough to delete its batches, because the expiry may be undone or may come
+    # from an attacker. Only the absence of the backup's data files is conclusive.
     kept = {point.sequence for point in (*states.points, *states.expired, *still_readable(states, sizes))}
     with_history = {root for root in kept if root not in states.history_swept or has_history(signed[root], sizes)}
     evidence = {manifest.sequence for manifest in lineage.ignored}

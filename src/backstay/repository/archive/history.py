@@ -1,8 +1,8 @@
 """Adds all key-value records since the previous backup to a new backup, including those that etcd has since compacted.
 
 The archive batches are first verified against the snapshot: after applying the same compaction, they must contain
-exactly the snapshot's records. The records that are missing from the backup's current-state data file then become its
-revision history, and the batches are no longer needed.
+exactly the snapshot's records. Any records that are not part of the backup's current state are then stored as its
+revision history. After that, the batches are no longer needed.
 """
 
 from collections.abc import Iterable, Iterator
@@ -27,8 +27,8 @@ class Archived(NamedTuple):
                 yield from (record for record in batch.reader.records() if start < record.main <= end)
 
     def notes(self, lineage: str, root: int, start: int, end: int, records: int) -> Notes:
-        """Merge the batches' timestamps and leases into the metadata for a backup that contains all `records` of this
-        revision range.
+        """Return the signed metadata for a backup that contains all `records` of this revision range. It combines the
+        timestamps and leases from the archive batches.
         """
         own = [batch.notes for batch in self.batches if batch.notes.start <= end]
         # Keep the timestamps in recorded order, because the host's clock may have been set back.

@@ -36,8 +36,9 @@ _LOG = f"/{ObjectClass.LOG.label}/"
 
 
 class IntactEnd(NamedTuple):
-    """The end of the intact archive batches after a backup. `second` is their last timestamp, and `broken` is the
-    number of the first missing or corrupt batch. Each is 0 if there is none.
+    """The point at which the intact archive batches after a backup end. `second` is the last timestamp in those
+    batches, and `broken` is the number of the first missing or corrupt batch. Each field is 0 if there is no such
+    value.
     """
 
     second: int
@@ -130,10 +131,10 @@ class BatchIndex:
         return max((second for (second, number), (_, later) in pairwise(by_time) if later <= number), default=None)
 
     def busy_roots(self) -> set[int]:
-        """Return the sequence numbers of the backups to which archivers may currently be appending batches.
+        """Return the sequence numbers of the backups after which archivers may currently be writing batches.
 
-        An archiver's base backup may be a day older than the backups of other hosts, including hosts that share its
-        key.
+        An archiver may be continuing from a backup that is a day older than the backups of other hosts, even if those
+        hosts use the same signing key.
         """
         seconds = {root: max(parts.second for parts, _ in own) for root, own in self._numbered.items()}
         found = {*nlargest(_FOLLOWERS, seconds), *nlargest(_FOLLOWERS, seconds, key=seconds.__getitem__)}

@@ -25,16 +25,16 @@ lazy from backstay.repository.archive.changes_cache import CachedChanges, Change
 
 _LEAST_BYTES = 48 << 20
 _MOST_BYTES = 256 << 20
-"""The upper bound on the memory used for keys and their latest values. Between the two bounds, the limit is the host's
-spare memory.
+"""The maximum memory for the keys and their latest values. The actual limit is the host's spare memory, clamped between
+`_LEAST_BYTES` and this value.
 """
 _FRAME_BYTES = 128 << 10
 _LEAST_READERS = 2
 _MOST_READERS = 6
 """The maximum number of threads that read and decode archive batches. Each thread keeps two batches in memory."""
 _LEFT_OUT = 8
-"""The number of most recent batches excluded from the result, so that it can also be used to restore to just before a
-recent incident.
+"""The number of most recent batches that are excluded from the result. This allows the same result to be reused for a
+restore to just before a recent incident.
 """
 _MOST_MERGED = 24
 """The maximum number of archive batches that are merged individually."""

@@ -122,8 +122,8 @@ class MomentReader(PointReader):
         return ((), ()) if changes is None else (changes.deleted, frozenset(changes.batches))
 
     def changes_at_end(self) -> Changes | None:
-        """Return the changes in the archive batches up to the end of the window, or None if computing them would take
-        as long as a restore.
+        """Return the changes in the archive batches up to the end of the window. Returns None if the window is empty,
+        if a later backup contains the changes, or if computing them would take as long as a restore.
         """
         window = self._archived
         if window.next is not None or window.end <= window.start:
@@ -185,7 +185,7 @@ class MomentReader(PointReader):
                 next_step=advice("restore backup {} or the next backup shown by `backstay list REPO`", window.point.id),
             )
         for reader in found:
-            # `vanished` lists records that were compacted before the next backup, but they still existed at this point
-            # in time.
+            # `vanished` lists the records that were compacted before the next backup. Ignore it, because those records
+            # still existed at this point in time.
             reader.footer = replace(reader.footer, vanished=())
         return found

@@ -98,10 +98,10 @@ class ArchiveReader:
         return [window for point in self._points for window in self.after(point)]
 
     def after(self, point: Manifest) -> tuple[Window, ...]:
-        """Return the restorable windows that start at the backup `point`: the window stored in a later backup, if any,
-        and one for each batch chain.
+        """Return the restorable windows that start at the backup `point`. There is one window if a later backup
+        contains the changes, and one more for each chain of archive batches.
 
-        Batch chains are omitted if other windows already cover all of their restore points.
+        The batch chains are omitted if other windows already cover all of their restore points.
         """
         if point.id not in self._windows:
             complete = self._complete(point)
@@ -166,8 +166,8 @@ class ArchiveReader:
         return not self._as_stored(point).is_state_only
 
     def _as_stored(self, point: Manifest) -> Manifest:
-        """Return the manifest as it matches the stored files, because undoing a deletion cannot restore revision
-        history that has already been pruned.
+        """Return the manifest adjusted to match the files that are actually stored. They can differ if a backup's
+        deletion was undone after its revision history had already been pruned.
         """
         return as_stored(point, self.sizes(point.lineage)) if point.may_lack_history else point
 

@@ -36,8 +36,8 @@ def archived_spans(timeline: Timeline) -> Sequence[ArchivedSpan]:
 
 
 def _up_to_next_backups(timeline: Timeline, window: Window) -> Iterator[ArchivedSpan]:
-    """Yield the spans of `window`. A span archived by a timer is extended through each later backup whose revision
-    history reaches back to it.
+    """Yield the spans of `window`. If the window was archived by a timer, its span is extended to later backups as long
+    as their revision history reaches back to the end of the span.
     """
     if window.is_branch:
         yield from (replace(span, branch_end=State.within(window, span.last).address()) for span in _spans_of(window))
@@ -90,8 +90,8 @@ def _joined(pieces: Sequence[ArchivedSpan]) -> Sequence[ArchivedSpan]:
 
 
 def _spans_of(window: Window) -> Iterator[ArchivedSpan]:
-    """Yield one span for each sequence of consecutive seconds in `window`. Revisions that fall between two sequences
-    belong to the later one.
+    """Yield one span for each run of consecutive seconds in `window`. Revisions that fall in the gap between two spans
+    are assigned to the later span.
     """
     point, seconds = window.point, window.seconds
     if window.is_sampled:

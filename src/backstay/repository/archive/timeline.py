@@ -134,8 +134,8 @@ class Timeline:
 
     @property
     def damage(self) -> Sequence[errors.BackstayError]:
-        """The entries of `problems` that need an operator's attention. Key revocations are deliberate, so they are
-        reported only until the next backup.
+        """The entries of `problems` that need an operator's attention. Losses that have already been acknowledged are
+        excluded. Key revocations are deliberate, so they are reported only until the next backup.
         """
         newest = [window.problem for point in self.points[-1:] for window in self.after(point)]
         problems = [problem for problem in self.problems if not _is_revoked(problem) or problem in newest]
@@ -162,8 +162,8 @@ class Timeline:
         return False
 
     def locked_after(self, time: datetime) -> Manifest | None:
-        """Return the newest backup that has archived changes after `time` that cannot be decrypted, or None. The times
-        are taken from the batch names.
+        """Find archived changes that are later than `time` and cannot be decrypted. Returns the newest backup that has
+        such changes, or None. The times are taken from the batch names.
         """
         for point in reversed(self.points) if self.has_archive else ():
             if point.time > time and self._archive.has_taken_over(point) and self.is_locked(point):
@@ -176,8 +176,8 @@ class Timeline:
         return last if last is not None and is_unknown and self._archive.is_locked(last) else None
 
     def locked_beyond(self, newest: State) -> Manifest | None:
-        """Return the newest backup that has undecryptable archived changes later than the readable restore point
-        `newest`, or None.
+        """Find archived changes that cannot be decrypted and are later than `newest`, the last readable restore point.
+        Returns the newest backup that has such changes, or None.
         """
         return self.locked_after(max(_seen(newest), self.points[-1].time))
 
@@ -331,9 +331,12 @@ class Timeline:
         previous backup's history.
 
         A host that has lost its local state continues the newest backup lineage even if the cluster has since been
-        restored, so one lineage can contain several histories. A new history starts at a backup that has a lower
-        revision than its predecessor, the same revision with different data or a different cluster ID, or whose host
-        was reverted.
+        restored, so one lineage can contain several histories. A backup starts a new history if, compared with the
+        previous backup:
+        * its revision is lower;
+        * it has the same revision but different data;
+        * it has a different cluster ID; or
+        * its host was reverted.
         """
         found: dict[str, History] = {}
         before: dict[str, Manifest] = {}
@@ -359,8 +362,8 @@ class Timeline:
         return later.revision >= earlier.revision and not differs and len(ids) <= 1
 
     def surely_continues(self, older: Manifest, newer: Manifest) -> bool:
-        """Check whether `newer` continues `older`, additionally requiring that its host has compared each of its
-        backups with the previous one since `older` or earlier.
+        """Check whether `newer` is certain to continue `older`. In addition to the checks in `continues`, the host of
+        `newer` must have compared each of its backups with the previous one, going back at least to `older`.
 
         Without those comparisons, etcd could have been wiped in between and then have passed the revision of `older`
         again.

@@ -59,7 +59,7 @@ class Window:
     @cached_property
     def last_noted(self) -> Pair | None:
         """The most recently recorded timestamp and its revision. If the clock was set back, this is not the highest timestamp."""
-        # Backups store the timestamps sorted, so the original order must be inferred from the revisions.
+        # If the window is stored in a backup, its timestamps may be sorted, so infer the order from the revisions.
         if self.next is not None:
             return max(self.seconds.items(), key=lambda pair: pair[::-1], default=None)
         return next((notes.seconds[-1] for notes in reversed(self.notes) if notes.seconds), None)
@@ -96,7 +96,9 @@ class Window:
 
 
 def new_runs(window: Window) -> tuple[RunReference, ...]:
-    """Return the next backup's data files that the backup at the start of `window` does not have."""
+    """Return the data files that were added between the backup at the start of `window` and the next backup. The result
+    is empty if the window's records are stored in archive batches.
+    """
     if window.next is None:
         return ()
     known = {run.name for run in window.point.runs}

@@ -41,9 +41,10 @@ class Lineage:
     """A backup lineage: its manifests of all kinds in sequence order, and the error that broke the chain after them, if
     any.
 
-    `ignored` contains manifests whose writers were revoked or are not authorised to make maintenance commits. `gaps`
-    contains the first missing sequence number of each gap between complete segments of the chain. `bridged` lists the
-    manifests that continue the chain although their predecessors were written off as lost.
+    * `ignored`: manifests whose writers were revoked or are not authorised to make maintenance commits
+    * `gaps`: the first missing sequence number of each gap between complete segments of the chain
+    * `bridged`: the sequence numbers of manifests that continue the chain although their predecessors were written off
+      as lost
     """
 
     id: str
@@ -129,8 +130,8 @@ class Catalogue:
         return found
 
     def others_than(self, cluster: str) -> str:
-        """Return a comma-separated list of the clusters that have backups, or an empty string if `cluster` is empty or
-        is one of them.
+        """Return a comma-separated list of up to ten clusters that have backups. The result is empty if `cluster` is
+        empty or has backups itself.
         """
         names = sorted({point.cluster for point in self.points})
         return "" if not cluster or cluster in names else ", ".join(names[:_MOST_NAMED])

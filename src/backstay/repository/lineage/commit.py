@@ -42,9 +42,9 @@ def put_slots(repository: Repository, epoch: EpochKey) -> tuple[SlotReference, .
     warning, and a later backup in the same epoch creates the slot. The service's error is raised only if the epoch
     would have no slots at all.
 
-    Keys may be rotated, and the old keys discarded, during a long-running command. The slots are therefore created for
-    the recipients that are trusted after the last slot has been stored. A later rotation finds the epoch and adds its
-    own slots.
+    Keys may be rotated, and the old keys discarded, during a long-running command. The list of trusted recipients is
+    therefore read again after the slots are stored, and the process is repeated if it has changed. Any later rotation
+    finds the epoch and adds its own slots.
     """
     repository.refresh_trust()
     while True:

@@ -1,6 +1,7 @@
 """Helpers for searching backups when some are locked, meaning that no available key can decrypt them.
 
-Without a private key, a host can read only its own backups from one day. Every search therefore follows these rules:
+Without a private key, a host can read only its own backups from the last 24 hours. Every search therefore follows these
+rules:
 
 * It proceeds from the newest backup to the oldest and stops as soon as it has a result.
 * A locked backup that cannot affect the result does not require a key.
@@ -44,11 +45,11 @@ def key_needed(repository: Repository, locked: Manifest, purpose: str, *, at: st
 
 
 def of_other_history(points: Iterable[Manifest], locked: Sequence[Manifest], known: Manifest) -> Manifest | None:
-    """Return the newest backup in `locked` that may use the same revision numbers as `known` for different changes.
+    """Return the newest backup in `locked` that may use the same revision numbers as the backup `known` for different
+    changes. `points` must include `known` and all of `locked`.
 
-    `points` must include all of these backups. A writer compares each backup with its own previous backup and starts a
-    new lineage if etcd was restored in between. However, the writer continues the same lineage if its local state was
-    lost or was reverted together with etcd.
+    A writer compares each backup with its own previous backup and starts a new lineage if etcd was restored in between.
+    However, the writer continues the same lineage if its local state was lost or was reverted together with etcd.
     """
     if not locked:
         return None

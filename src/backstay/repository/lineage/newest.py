@@ -1,10 +1,13 @@
 """Find the newest backup of a cluster without reading every manifest.
 
 Commits that mark, prune or unmark a backup always follow it, so the last manifests of a lineage are sufficient to
-determine the newest backup and its data files. These manifests are validated as usual. `read_newest` returns None if
-one of them is corrupt or signed by a revoked writer, if any of the backup's data files were pruned, or if the cluster
-has several lineages. The caller then reads the whole catalogue. Corruption in older manifests is not detected here, but
-`list`, `status` and `verify` report it.
+determine the newest backup and its data files. These manifests are validated as usual. `read_newest` returns None, and
+the caller reads the whole catalogue instead, in the following cases:
+* the lineage is short or has a gap, or the cluster has several lineages;
+* one of the last manifests is corrupt or signed by a revoked writer;
+* any of the backup's data files were pruned.
+
+Corruption in older manifests is not detected here, but `list`, `status` and `verify` report it.
 """
 
 from collections.abc import Mapping, Sequence

@@ -139,8 +139,8 @@ def point_states_of(manifests: Sequence[Manifest], ignored: Sequence[Manifest] =
 
 
 def _history_sweep(point: Manifest, swept_runs: Mapping[str, Manifest], recalled: int) -> Manifest | None:
-    """Return the first prune commit that deleted one of the backup's history files after commit number `recalled`,
-    which last unmarked the backup.
+    """Return a prune commit that deleted one of the backup's history files, or None. Only commits after number
+    `recalled`, which last unmarked the backup, are considered.
     """
     sweeps = (swept_runs[run.name] for run in point.of_kind(ObjectClass.HISTORY) if run.name in swept_runs)
     return next((sweep for sweep in sweeps if sweep.sequence > recalled), None)

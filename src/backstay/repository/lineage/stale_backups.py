@@ -11,8 +11,8 @@ from backstay.repository.repository import Repository
 
 
 def without_outdated(repository: Repository, points: Sequence[Manifest]) -> list[Manifest]:
-    """Filter out stale backups that cannot be shown to be at least as recent as the preceding backup. `points` is
-    ordered oldest first.
+    """Return `points`, which must be ordered oldest first, without outdated backups. A backup that is marked as stale
+    is kept only if its data is known to be at least as recent as the preceding backup's.
     """
     kept: list[Manifest] = []
     best: dict[str, Manifest] = {}

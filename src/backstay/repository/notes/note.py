@@ -1,4 +1,4 @@
-"""Read the signed notes stored alongside the manifests, such as metadata, tags and verification results.
+"""Read the signed notes stored alongside the manifests, such as verification results, tags and decryption test results.
 
 Each note is a separate object. Invalid or untrusted notes are ignored.
 """

@@ -1,10 +1,10 @@
-"""Releases: signed notes that allow backups to expire even though no later manifest confirms that it continues their
-revision history (see `history.proof`).
+"""Releases: signed notes that allow backups to expire.
 
     releases/5d1c9f3a77e2b014
 
-A release records either a later comparison of the backups, which any writer may sign, or an operator's decision, which
-requires maintenance rights. An invalid release is ignored, so its backups are retained.
+A release is needed if no later manifest confirms that it continues a backup's revision history (see `history.proof`).
+It records either a later comparison of the backups or an operator's decision. Any writer may sign a comparison, but a
+decision requires maintenance rights. An invalid release is ignored, so its backups are retained.
 """
 
 import re
@@ -37,11 +37,15 @@ class Release(NamedTuple):
     compared_with: str = ""
     reason: str = ""
     most_keys_back: str = ""
-    """The ID of the retention hold for a deletion whose warning is resolved because 90% of the keys have been restored."""
+    """The ID of a retention hold that was set after a mass deletion. Its warning is resolved because at least 90% of
+    the keys have been restored.
+    """
     all_keys_back: str = ""
-    """The ID of the retention hold for a history break after which all keys from the released backups have been restored."""
+    """The ID of a retention hold that was set after a history break. All keys in the released backups have since been restored."""
     accepted: Acceptance | None = None
-    """The data loss that an operator acknowledged, recorded for repositories that were unreachable at the time."""
+    """The data loss that an operator acknowledged. It is recorded here so that it can later be applied to the
+    repositories that were unreachable at the time.
+    """
 
 
 def put_release(repository: Repository, release: Release, key: SigningKey, entropy: Entropy) -> None:

@@ -52,7 +52,7 @@ def newest_silence(notes: list[Silence | None], now: datetime) -> Silence | None
 
 
 def fetch_silence(store: BlobStore, cluster: str) -> bytes:
-    """Return the raw, unverified silence note, or empty bytes if there is none. Storage errors are propagated."""
+    """Return the raw, unverified silence note, or empty bytes if it is missing or too large. Storage errors are propagated."""
     try:
         return read_all(store, _name(cluster), limit_bytes=LARGEST_DOCUMENT)
     except errors.BlobNotFound, errors.BlobTooLarge:

@@ -106,7 +106,9 @@ def tags_by_point(tags: Sequence[Tag]) -> Mapping[str, tuple[str, ...]]:
 
 
 def all_tags(manifest: Manifest, facts: PointFacts | None, given: Sequence[str]) -> tuple[str, ...]:
-    """Return a backup's original tags, if they can be decrypted, and those added later with `backstay tag` (`given`)."""
+    """Return all tags of a backup: `extra-backup` if the manifest marks it as one, its original tags if they can be
+    decrypted, and the tags added later with `backstay tag` (`given`).
+    """
     kind = [EXTRA_TAG] if manifest.public.extra else []
     return tuple(dict.fromkeys((*kind, *(facts.tags if facts is not None else ()), *given)))
 

@@ -148,7 +148,7 @@ class TurnNotes:
                 yield from (replace(archived, host=claim.host) for _, claim in notes)
 
     def prune_notices(self, now: datetime) -> None:
-        """Delete expired notification claims."""
+        """Delete the objects under `notices/` that are more than 30 days old."""
         stored = self._repository.store.list(self._notices)
         self._delete(blob.name for blob in stored if now - blob.modified > _NOTICES_KEPT)
 

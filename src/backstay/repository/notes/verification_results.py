@@ -24,8 +24,8 @@ LEVELS = ("listed", "intact", "authentic", "coherent", "rebuilt", "drilled")
 DRILLED = LEVELS[-1]
 """The level that requires a real etcd."""
 SAME_FILE = " on an identical file"
-"""The suffix added to the etcd description in `Fact.engine` if etcd was started only on a file restored from another
-repository that had the same SHA-256.
+"""A suffix for the etcd description in `Fact.engine`. It means that etcd was not started on this restore, but on an
+identical file (with the same SHA-256) restored from another repository.
 """
 
 PREFIX = "facts/"

@@ -101,8 +101,8 @@ def _not_deleted(timeline: Timeline, name: str, item: KeyValue, *, only_backups:
 
 
 def _unreadable(timeline: Timeline, name: str, item: KeyValue, versions: list[Version]) -> errors.BackstayError:
-    """Return the error for an object whose deletion start cannot be determined. It lists the last restore point of each
-    candidate version.
+    """Return the error to raise when backstay cannot determine when an object's deletion began. It lists the last
+    restore point of the object's most recent versions.
     """
     states: dict[int, str] = {}
     for version, state in versions:

@@ -110,7 +110,7 @@ class CopiedCompanions:
 @dataclass(frozen=True, slots=True)
 class StoredCompanions:
     """The control-plane files that a writer last stored. `run` is the data file that contains them, and `base` is the
-    full backup file of their backup.
+    name of the full backup file that was current at the time.
     """
 
     digest: str

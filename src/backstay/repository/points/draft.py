@@ -44,8 +44,8 @@ class BackupDraft:
     next_lineage: str = ""
     """The lineage to use if `differs` is set, which other hosts may already have started. If empty, a new lineage is created."""
     public: PublicFacts = NO_FACTS
-    """The caller's findings, for the manifest's public fields. If they include no comparison, the backup is treated as
-    compared when the writer has a record of the previous backup.
+    """The caller's findings, which are stored in the manifest's public fields. If the caller provides no comparison,
+    the backup is recorded as compared as long as the writer has a record of the previous backup.
     """
     archived: Callable[[WriterMemory, int], Archived | None] = _no_archive
     """A callback that returns the archived records between the previous backup and a revision, or None if some are

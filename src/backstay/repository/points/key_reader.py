@@ -29,7 +29,7 @@ from backstay.runtime import native
 lazy from backstay.repository.points.native_records import deleted_keys, streamed_fields, streamed_records
 
 _NEAR_FRAMES = 4
-"""The number of frames that can be read sequentially for no more than the cost of another lookup in every data file."""
+"""The number of frames that can be read sequentially at about the same cost as one more lookup in every data file."""
 _CACHE_BYTES, _CACHE_BYTES_PER_RUN = 48 << 20, 1 << 20
 _SMALL_BYTES = 256 << 10
 """The total data file size up to which reading a backup is too fast to benefit from threads."""

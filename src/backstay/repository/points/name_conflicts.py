@@ -52,9 +52,10 @@ def conflicting_clusters(repository: Repository, points: Sequence[Manifest]) -> 
 
 
 def _is_loss(point: Manifest, source: Mapping[str, str], before: Mapping[str, str] | None) -> bool:
-    """Check whether the backup recorded a history break at the same endpoint as the previous backup.
+    """Check whether the backup recorded a history break and was taken from the same endpoint as the previous backup.
 
-    This is not a name conflict, because a second data loss produces the same cluster ID as the first.
+    This indicates data loss rather than a name conflict. An etcd that loses its data a second time gets the same
+    cluster ID as it did the first time.
     """
     has_break = point.comparison is not None and point.comparison.outcome is ComparisonResult.BREAK
     return has_break and before is not None and before.get("endpoint") == source.get("endpoint")

@@ -223,8 +223,8 @@ def _streamed[Item](
 ) -> Iterator[Item]:
     """Stream items from the Rust extension.
 
-    If the extension encounters unexpected data, the Python implementation (`twin`) re-reads the backup and either
-    yields the remaining items or reports the corruption.
+    If the extension encounters unexpected data, `python_fallback` reads the backup again and either yields the
+    remaining items or reports the corruption.
     """
     with open(os.devnull, "rb") as unused:  # A merger that does not retain records never writes to the spill file.
         merger = _merger(
@@ -275,7 +275,9 @@ def classification_of(found: native.extension.Classified) -> Classification:
 
 
 class BaseRows:
-    """The records of a full backup in key order. Values in the page cache are not read until their frame is written."""
+    """The records of a full backup in key order. If the source is in the page cache, values are not read until their
+    frame is written.
+    """
 
     def __init__(self, rows: native.extension.RecordRows, buffer: Buffer) -> None:
         self._rows, self._buffer = rows, buffer

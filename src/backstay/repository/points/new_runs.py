@@ -130,8 +130,8 @@ class NewRuns:
         return self._put(ObjectClass.ENTRIES, written), written.plain_sha256
 
     def companions(self, draft: CompanionsDraft | None, base: str) -> tuple[RunReference, ...]:
-        """Store the control-plane files, or reuse the previous data file if they are unchanged. Return an empty tuple
-        if `draft` is None.
+        """Store the control-plane files. The previous data file is reused if the files are unchanged, the full backup
+        is the same and the data file is still usable. Returns an empty tuple if `draft` is None.
         """
         if draft is None:
             return ()

@@ -93,8 +93,8 @@ class PointReader:
         return self
 
     def known_deletions(self, revision: int) -> tuple[Sequence[tuple[bytes, int]], Collection[str]]:
-        """Return the known deletions up to `revision` as (key, last deletion revision) pairs, and the names of the data
-        files they cover.
+        """Return the deletions up to `revision` that are already known, as (key, revision of last deletion) pairs. Also
+        return the names of the data files from which they were collected.
         """
         return (), ()
 

@@ -18,8 +18,9 @@
 Backups that no available key can decrypt matter only if they could affect the result (`lineage.locked_backups`).
 
 The timeline determines what can be restored. If there is no exact match, or the time falls in a gap in the change
-archive, the error lists the nearest restore points. If the backups belong to several clusters, only an ID is accepted,
-so that a user does not restore the wrong cluster because its backup happens to be newer.
+archive, the error lists the nearest restore points. If the backups belong to several clusters, the value must be an ID
+or a tag that only one cluster uses. This prevents a user from restoring the wrong cluster because its backup happens to
+be newer.
 """
 
 import re
@@ -203,8 +204,8 @@ def _of_one_cluster(points: Sequence[Manifest]) -> Sequence[Manifest]:
 
 
 def _tagged(repository: Repository, points: Sequence[Manifest], wanted: str) -> tuple[list[Manifest], Manifest | None]:
-    """Return each cluster's newest backup with the tag `wanted`, and the newest backup that was skipped because it
-    could not be decrypted.
+    """Search for the tag `wanted`. Returns each cluster's newest backup with that tag, and the newest backup that the
+    search had to skip because it could not be decrypted.
 
     Tags set when a backup is taken are encrypted, whereas tags added later are not.
     """
@@ -361,11 +362,11 @@ def _in_archive(
 
 
 def _last_sample(timeline: Timeline, second: int, noted: int | None) -> State | None:
-    """Return the last timestamped restore point before `second` when archiving runs from a timer.
+    """Return the last restore point before `second` that has a timestamp, if changes are archived by a timer. `noted`
+    is the last recorded second up to `second`.
 
-    `noted` is the last recorded second up to `second`. Timer-based archiving does not guarantee per-second coverage, so
-    the interval between two scheduled runs is not a gap. Return None if archiving runs as a service or if a file after
-    the restore point is corrupt.
+    A timer does not record every second, so the interval between two scheduled runs is not a gap. Returns None if
+    archiving runs as a service or if a file after the restore point is corrupt.
     """
     backup = next((point for point in reversed(timeline.points) if point.time.timestamp() < second + 1), None)
     nearest = noted if noted is not None else min(timeline.seconds, default=None)

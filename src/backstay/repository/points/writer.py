@@ -46,9 +46,11 @@ def back_up(
 ) -> CommittedPoint:
     """Create a backup of `source`.
 
-    Raises `Usage` for an invalid cluster name, `ObjectMissing` or `ObjectDamaged` if the storage lost or modified data
-    files, `RepositoryRolledBack`, `CommitLost` or a storage error. After an error the backup does not exist, unless the
-    commit succeeded and only the storage response was lost, in which case the backup is complete.
+    Raises `Usage` for an invalid cluster name, and `ObjectMissing` or `ObjectDamaged` if the storage lost or modified
+    data files. May also raise `RepositoryRolledBack`, `CommitLost` or a storage error.
+
+    After an error, the backup normally does not exist. The exception is a commit that succeeded but whose response was
+    lost; the backup is then complete.
     """
     require_cluster(draft.cluster)
     if writer.epoch is not None:

@@ -18,8 +18,8 @@ WRITTEN_OFF = "written-off"
 STALE = "snapshot-stale"
 """The result code for a backup that exists but is stale, and therefore does not count towards the RPO."""
 RETIRED = "retired"
-"""The result code of the health assessment that retires a cluster and ends its recovery objectives. For a renamed
-cluster, `subject` is the new name.
+"""The result code of the health assessment that retires a cluster, after which its recovery objectives no longer apply.
+If the cluster was renamed, the entry's `subject` is the new name.
 """
 
 
@@ -58,8 +58,8 @@ class Promise:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RecordedProblem:
-    """A problem recorded in a health assessment. `cause` is the code of the underlying error or finding, if only the
-    host could observe it.
+    """A problem recorded in a health assessment. If only the affected host could observe the underlying error or
+    finding, `cause` contains its code.
     """
 
     code: str
@@ -86,8 +86,8 @@ class Entry:
     level: str = ""
     """For a drill (restore test), the verification level that it reached."""
     previous: datetime | None = None
-    """For a backup, the time of the previous backup in its lineage. This reveals whether that backup is missing from
-    the audit log.
+    """For a backup, the time of the cluster's previous backup, ignoring stale ones. It is used to detect that the
+    previous backup is missing from the audit log.
     """
     keys: int | None = None
     """For a backup, the number of keys that count towards `max_key_loss`."""
@@ -100,7 +100,7 @@ class Entry:
     made: datetime | None = None
     """For a deletion, the time at which the deleted backup was taken."""
     restored: datetime | None = None
-    """For a recovery, the timestamp of the restored data if later writes were or may have been discarded."""
+    """For a recovery, the timestamp of the restored data. It is set only if later writes were, or may have been, discarded."""
     last_discarded: datetime | None = None
     """For a recovery, the time of the last discarded write, if known."""
     promise: Promise | None = None
@@ -108,8 +108,8 @@ class Entry:
     outage: bool = False
     """For a health assessment, whether the host found no healthy etcd member in several scheduled runs."""
     auth_changed: datetime | None = None
-    """For a health assessment, the time at which a change to etcd's users or roles was detected, if it has not been
-    backed up yet.
+    """For a health assessment, the time at which a change to etcd's users or roles was detected. It is set only if the
+    change has not been backed up yet.
     """
     auth_saved: datetime | None = None
     """For a health assessment with `auth_changed`, the last time at which etcd's users and roles still matched the

@@ -38,7 +38,9 @@ def record_backup(
     revision: int | None = None,
     others: Iterable[Entry] = (),
 ) -> None:
-    """Add a new backup and its key count to the audit log, together with entries for any events that it revealed (`others`)."""
+    """Add a new backup and its key count to the audit log. `others` contains entries for any other events that were
+    detected during the backup.
+    """
     previous = outcome(lambda: _time_of_previous(repository, backup))
     entry = Entry(
         kind=Kind.BACKUP,

@@ -55,7 +55,7 @@ class Record:
 
 
 class _File(NamedTuple):
-    """A segment file in a storage listing. Each file sorts after the files that it may cover."""
+    """A segment file in a storage listing. A merged segment sorts after the segments that it was merged from."""
 
     number: int
     level: int
@@ -65,8 +65,8 @@ class _File(NamedTuple):
 
 
 class _StoredEntry(NamedTuple):
-    """A stored entry with all of its `fields`, using format 2 names. `entry` is None if only a later release knows the
-    entry's kind.
+    """An audit log entry as it is stored. `fields` contains all of its fields under their format 2 names. `entry` is
+    None if this release does not recognise the kind of entry.
     """
 
     time: datetime
@@ -139,14 +139,15 @@ def read_recent(repository: Repository, cluster: str, since: datetime) -> tuple[
 
 
 def delete_covered(repository: Repository, key: SigningKey | None) -> None:
-    """Delete the segments that are covered by a merged segment. Storage errors are propagated.
+    """Delete the segments that have been merged into a larger segment. Storage errors are propagated.
 
-    Any writer can sign a merged segment, so it is not assumed to be complete: entries that are missing from it are
-    appended again before the deletion.
+    Any writer can sign a merged segment, so it is not assumed to be complete. Entries that are missing from it are
+    appended again before the original segment is deleted. If `key` is None, they cannot be appended, so the original
+    segment is kept.
     """
     for files in _files_by_cluster(repository):
         if all(earlier.level >= later.level for earlier, later in itertools.pairwise(files)):
-            continue  # No file follows a file that it could cover, so there is nothing to delete.
+            continue  # The order of the files shows that none of them has been merged, so there is nothing to delete.
         segments = list(_uncovered(repository, files))
         covered = {name for segment in segments for name in segment.covers}
         kept = _stored_fields(segments)
@@ -247,7 +248,9 @@ def _put(
 
 
 def _read(repository: Repository, file: _File) -> _Segment | None:
-    """Read a segment, or return None if it is missing, corrupt or not signed by a known writer."""
+    """Read a segment, or return None if it is missing, corrupt or not signed by a known writer. If the writer has been
+    revoked, entries dated after the revocation are omitted.
+    """
     name = file.directory + file.name
     writer = None
     try:

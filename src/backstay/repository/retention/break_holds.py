@@ -21,8 +21,8 @@ lazy from backstay.repository.record.events import record_break
 
 
 def recovery_that_released(hold: Hold) -> str:
-    """Return the `member` of the recovery that released `hold`, or an empty string if no recovery did. Rolling back the
-    recovery revokes the release.
+    """Return the `member` field of the recovery that released `hold`, or an empty string if it was not released by a
+    recovery. Rolling back the recovery revokes the release.
     """
     return "" if hold.release is None else hold.release.recovery
 
@@ -63,8 +63,8 @@ def carry_hold(repository: Repository, hold: Hold, point: Manifest, key: Signing
 
 
 def same_holds(hold: Hold, holds: Iterable[Hold]) -> list[Hold]:
-    """Return the unreleased holds that `carry_hold` copied from `hold`, or from which it copied `hold`. These holds are
-    released together.
+    """Return the unreleased holds that are either a copy or the original of `hold` (see `carry_hold`). They are
+    released together with `hold`.
     """
     unreleased = (other for other in holds if other.release is None)
     return [other for other in unreleased if other.is_repetition_of(hold) or hold.is_repetition_of(other)]
@@ -84,17 +84,18 @@ def read_break_holds(repository: Repository, damage: list[errors.BackstayError] 
 def open_breaks(
     repository: Repository, cluster: str = "", damage: list[errors.BackstayError] | None = None
 ) -> list[Hold]:
-    """Return the unreleased history break holds of `cluster`, or of all clusters if it is empty. See `read_break_holds`."""
+    """Return the unreleased retention holds for history breaks. If `cluster` is given, holds that are known to belong
+    to another cluster are omitted. See `read_break_holds`.
+    """
     holds = (hold for hold in read_break_holds(repository, damage) if hold.release is None)
     return [hold for hold in holds if not cluster or _cluster_of(repository, hold) in ("", cluster)]
 
 
 def with_extra_backups(repository: Repository, holds: Iterable[Hold], points: Sequence[Manifest]) -> list[Hold]:
-    """Return `holds`, extending each hold for a deletion with the extra backups taken between its first backup and its
-    creation.
+    """Return `holds`, adding extra (unscheduled) backups to each hold that was placed because keys were deleted.
 
-    Those backups contain the data from just before the deletion, either in their revision history or in the change
-    archive after them.
+    The added backups were taken after the first held backup and no later than the hold was placed. They contain the
+    data from just before the deletion, either in their revision history or in the change archive that follows them.
     """
     by_id = {point.id: point for point in points}
 

@@ -71,7 +71,7 @@ class Hold:
 
     @property
     def is_for_deletion(self) -> bool:
-        """Whether the hold is for a deletion of keys, which is resolved when the keys are restored."""
+        """Whether the hold was placed because keys were deleted. This kind of history break is resolved by restoring the keys."""
         return self.break_kind is not None and self.break_kind.is_deletion
 
     @property
@@ -92,7 +92,8 @@ class Hold:
     def forbids_deletion(self, now: datetime, grace: timedelta) -> bool:
         """Check whether the hold prevents its backups from being deleted.
 
-        Protection continues for the `grace` period after a release, because an attacker may have written the release.
+        Unless the hold expires first, protection continues for the `grace` period after a release, because an attacker
+        may have written the release.
         """
         if self.release is not None and now - max(self.release.time, self.release.stored) >= grace:
             return False
@@ -167,8 +168,9 @@ def read_holds(
 ) -> tuple[Hold, ...]:
     """Return all retention holds, or only the holds for history breaks, oldest first.
 
-    Raises `ObjectDamaged`, `SignatureWrong` or `RepositoryNewer` for an invalid hold. If `damage` is given, errors for
-    corrupt holds are appended to it instead, unless the hold's ID shows that it is for a history break.
+    Raises `ObjectDamaged`, `SignatureWrong` or `RepositoryNewer` for an invalid hold, but skips corrupt holds that have
+    been written off as lost. If `damage` is given, the error for a corrupt hold is appended to it instead of being
+    raised, unless the hold's ID shows that it is for a history break.
     """
     listed = {blob.name.removeprefix(PREFIX): blob.modified for blob in repository.store.list(PREFIX)}
     named: dict[str, list[str]] = {}

@@ -82,11 +82,11 @@ class Pin:
 def pinned(
     repository: Repository, manifest: Manifest, *, clock: Clock, entropy: Entropy, since: int = 0
 ) -> Iterator[Pin]:
-    """Protect a backup from pruning while the context is active. Raises `PointNotFound` if it was pruned after it was
-    selected.
+    """Protect a backup from pruning while the context is active.
 
-    `since` is the sequence number of the newest manifest that the caller had read when it selected the backup. Only
-    later manifests are read.
+    Raises `PointNotFound` if the backup was pruned after it was selected. This check is skipped if the pin cannot be
+    written. `since` is the sequence number of the newest manifest that the caller had read when it selected the backup,
+    so that only later manifests need to be read.
     """
     pin = Pin(repository.pin_store, manifest.id, clock, entropy)
     try:
@@ -155,7 +155,9 @@ def remove_stale_pins(store: BlobStore, now: datetime) -> int:
 
 
 def _require_there(repository: Repository, manifest: Manifest, since: int) -> None:
-    """Raise `PointNotFound` if a commit after number `since` pruned the backup and no later commit unmarked it."""
+    """Raise `PointNotFound` if a manifest after sequence number `since` records that the backup was pruned, unless a
+    later manifest reinstates it.
+    """
     is_swept = False
     try:
         for later in read_following(repository, manifest.lineage, since):

@@ -1,8 +1,8 @@
 """Merge consecutive data files into one and verify that the result is equivalent.
 
 For each key, the merged file keeps the newest record at or below revision `floor` and all records above it, so the
-key's current value is always kept. `floor` is the lowest compact revision among the backups that contain all of these
-files. Compaction has removed the other records from each of those backups, so they all restore byte for byte as before,
+key's current value is always kept. `floor` is the lowest compact revision of the backups that use all of these files.
+The discarded records had already been compacted away in those backups, so the backups still restore byte for byte,
 including their revision history.
 
 The merged file is read back from storage and compared with a second read of the original files.
@@ -109,11 +109,11 @@ def _follow(repository: Repository, lineage: str, runs: Sequence[RunReference]) 
 def prove_row(
     repository: Repository, lineage: str, runs: Sequence[RunReference], run: RunReference, floor: int
 ) -> None:
-    """Raise `PointUnproven` unless the merged file `run` is equivalent to `runs` for backups compacted at or above
-    `floor`.
+    """Raise `PointUnproven` unless the merged file `run` is equivalent to the original files `runs`. The files only
+    need to be equivalent for backups whose compact revision is at least `floor`.
 
-    The check is independent of `thinned`: it compares digests of each key's newest record and of the records above
-    `floor`. Read errors are propagated.
+    The check is independent of `thinned`: it compares digests of each key's newest record, of its last record up to
+    `floor` and of the records above `floor`. Read errors are propagated.
     """
     if {original.kind for original in runs} - {ObjectClass.STATE, ObjectClass.MERGED}:
         raise _unproven(runs, run, "some of the original data files are of a type that cannot be merged")

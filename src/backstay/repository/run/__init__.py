@@ -1,3 +1,3 @@
-"""Data files (`run` in the code): sorted, immutable, encrypted files of key-value records. `rows` encodes their frames,
-and `footer` encodes the frame index.
+"""Data files (called `run` in the code) are immutable files of sorted key-value records, encrypted by default. `rows`
+encodes their frames, and `footer` encodes the frame index.
 """

@@ -30,7 +30,7 @@ class FrameCache:
             return found
 
     def add(self, run: str, frame: FrameIndex, records: Iterable[StoredRecord]) -> Iterable[StoredRecord]:
-        """Cache the records of a frame and return them."""
+        """Return the records of a frame, and cache them unless there are more than `_MOST_RECORDS`."""
         if frame.items > _MOST_RECORDS:
             return records
         kept = list(records)

@@ -121,12 +121,14 @@ class RunReader:
         self.checks_name = False
         """Whether `frames` verifies the file against the SHA-256 in its name. `records` always does."""
         self.is_linked = False
-        """Whether the footer's digests have been verified to chain to the digest in a signed manifest."""
+        """Whether the digests in the footer have been verified against a signed manifest, directly or through the other
+        files of the backup.
+        """
         self._is_encrypted = header.suite is not Suite.PLAINTEXT
         self._is_name_checked = False
         self._keys_of_frames: dict[int, tuple[bytes, ...]] = {}
-        """For an archive batch, the keys in each frame read so far. This avoids re-reading frames, because hundreds of
-        batches span a given key but few contain it.
+        """The keys in each frame read so far, recorded only for archive batches. A key falls within the range of
+        hundreds of batches but occurs in few of them, so this avoids reading the other frames again.
         """
 
     def notes(self) -> bytes:
@@ -210,10 +212,13 @@ class RunReader:
     def authenticate(self) -> None:
         """Verify that this is the file referenced by the manifest, before a reader relies on its footer to skip frames.
 
-        Frame authentication shows that a frame belongs to the footer, but anyone can forge an entire file, either
-        without a key or with a new key encrypted to the public recipients. The digests in a linked footer are known
-        only to parties that can decrypt the backup, unless the file is small enough for its content to be guessed. An
-        encrypted, linked file is therefore trusted unless it is small, and all other files are hashed.
+        Frame authentication only shows that a frame belongs to the footer. Anyone can forge an entire file, either
+        without a key or with a new key encrypted to the public recipients. However, a forger who cannot decrypt the
+        backup does not know the digests that the footer must contain, unless the file is small enough for its content
+        to be guessed.
+
+        An encrypted file is therefore trusted if it is not small and its digests have been verified (`is_linked`). All
+        other files are hashed.
         """
         is_vouched_for = self._is_encrypted and self.is_linked and not self.is_in_memory
         if not is_vouched_for and not self._is_name_checked:

@@ -1,9 +1,9 @@
 """Write a data file by compressing and encrypting it frame by frame into a temporary file. Its SHA-256 becomes part of
 its name.
 
-The temporary file is anonymous, contains only encrypted bytes and is removed when closed. It is passed to the storage
-backend only when complete, and can be re-read for a retry. With disk storage, a full backup file is written directly to
-its destination to avoid copying it.
+The temporary file is anonymous and is removed when closed. It contains only encrypted bytes unless the repository is
+unencrypted. It is passed to the storage backend only when complete, and can be re-read for a retry. With disk storage,
+a full backup file is written directly to its destination to avoid copying it.
 """
 
 import hashlib

@@ -1,10 +1,11 @@
-"""Confirmations: lists, signed by the root key, of the archive batches that remain valid after their writer is revoked.
+"""Record which archive batches remain valid after their writer is revoked. These lists, called confirmations, are
+signed by the root key.
 
     confirmations/5d1c9f3a77e2b014     writer, revoked, time, batches
 
 A revocation specifies the first manifest that is no longer trusted. Archive batches have no equivalent ordering, and an
-attacker with the key could sign a batch for any time. The batches that exist at revocation are therefore listed by the
-hashes in their names, which does not require a private key.
+attacker with the key could sign a batch for any time. A confirmation therefore lists the batches that exist at the time
+of the revocation. It identifies them by the hashes in their names, so they do not need to be decrypted.
 
 A confirmation applies to one revocation. It no longer applies if the owner revokes the same key again from an earlier
 backup.
@@ -62,7 +63,9 @@ def confirm_batches(
 
 
 class ConfirmedBatches:
-    """A repository's lazily loaded lists of archive batches that remain valid after a revocation."""
+    """The lists of archive batches that remain valid after their writer is revoked. They are read from the repository
+    on first use.
+    """
 
     def __init__(self, repository: Repository) -> None:
         self._repository = repository
@@ -84,7 +87,9 @@ class ConfirmedBatches:
 
 
 def _limits(writer: TrustedWriter) -> dict[str, int]:
-    """Return a writer's revocation limits per lineage, omitting limits of 0 because they are equivalent to an unlisted lineage."""
+    """Return the first sequence number in each lineage at which a revoked writer is no longer trusted. Entries of 0 are
+    omitted because 0 is the default for an unlisted lineage.
+    """
     return {lineage: first for lineage, first in (writer.revoked or {}).items() if first}
 
 

@@ -71,7 +71,9 @@ class TrustedWriter:
 
 @dataclass(frozen=True, slots=True)
 class TrustedRecipient:
-    """A public key for which epoch keys are wrapped. The private key of an `offline` recipient is not stored on any machine."""
+    """A public key to which the backup encryption keys (epoch keys) are encrypted. The private key of an `offline`
+    recipient is not stored on any machine.
+    """
 
     public: str
     label: str
@@ -81,7 +83,9 @@ class TrustedRecipient:
 
     @property
     def id(self) -> str:
-        """The recipient ID, which is part of the names of the recipient's key slots."""
+        """The recipient ID. It appears in the names of the key slots, which are the files that contain the recipient's
+        copies of the encryption keys.
+        """
         return recipient_id(self.public)
 
     @property
@@ -229,7 +233,9 @@ def _writer(fields: Fields, *, with_role: bool) -> TrustedWriter:
 
 
 def _limits(fields: Fields, name: str) -> Mapping[str, int] | None:
-    """Decode the first restricted sequence number of each lineage, or return None if there is no restriction."""
+    """Decode a writer restriction, which maps each lineage to the sequence number at which the restriction begins.
+    Return None if the writer is not restricted.
+    """
     found = fields.take(name)
     if found is not None and (
         not isinstance(found, dict) or not all(type(value) is int and value >= 0 for value in found.values())

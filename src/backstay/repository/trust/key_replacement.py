@@ -79,8 +79,8 @@ def replace_keys(
 ) -> Replaced:
     """Rotate keys using the current `root` key. `repository` must have an identity that can decrypt its backups.
 
-    Raises `KeyUnavailable` if the new keys cannot decrypt the backups. Errors from `put_trust` and the storage are
-    propagated.
+    Raises `KeyUnavailable` before revoking the old keys if the new keys cannot decrypt the newest backup. Errors from
+    `put_trust` and the storage are propagated.
     """
     require_root(repository, root)
     catalogue = read_catalogue(repository)
@@ -124,7 +124,8 @@ def _add_slots(repository: Repository, replacement: KeyReplacement, progress: Pr
 def _require_opened(repository: Repository, unopened: frozenset[EpochId]) -> None:
     """Raise `KeyUnavailable` unless the new keys can decrypt the newest backup.
 
-    A corrupt older backup must not prevent the old keys from being revoked.
+    Older backups are allowed to fail, because a corrupt one must not prevent the old keys from being revoked. They do
+    cause the error if none of the given private keys has decrypted a backup.
     """
     if not repository.is_sealed:
         return

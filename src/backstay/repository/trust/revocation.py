@@ -1,8 +1,8 @@
 """Revoke a writer and determine which parts of the change archive are lost as a result.
 
-If no first untrusted backup is specified, everything that the writer has stored remains valid, so its archive batches
-are confirmed. If one is specified, the key was stolen before the revocation. None of the batches are then confirmed,
-because it is impossible to know which were signed by the attacker.
+By default, everything that the writer has stored remains valid, so its archive batches are confirmed. If the key was
+stolen, the operator specifies the first backup that is no longer trusted. In that case, none of the batches are
+confirmed, because it is impossible to know which were signed by the attacker.
 """
 
 import copy

@@ -1,11 +1,14 @@
-"""Update the key slots after the recipients change, so that exactly the trusted recipients have a slot for every epoch.
+"""Update the key slots after the recipients change. A key slot is a copy of one epoch's encryption key, encrypted to
+one recipient. Every trusted recipient should have a slot for every epoch, and no other slots should remain.
 
     add        decrypt the epoch key with an available identity and re-wrap it; no backup data is read or written
     remove     delete the slots of recipients that are no longer trusted
 
 Slots are immutable. A slot is deleted only if its epoch has another slot that is kept. A slot that is locked in storage
-remains until the lock expires, which is reported but is not an error. Removed recipients can still decrypt earlier
-copies of the repository, but not backups from the next epoch, which starts when the trust document changes.
+remains until the lock expires, which is reported but is not an error.
+
+Removed recipients can still decrypt earlier copies of the repository. They cannot decrypt backups from the next epoch,
+which starts when the trust document changes.
 """
 
 import os
@@ -89,10 +92,11 @@ def require_all_trust(catalogue: Catalogue) -> None:
 def plan_rewrap(
     repository: Repository, recipients: Sequence[TrustedRecipient], *, remove_stale: bool = True
 ) -> RewrapPlan:
-    """Find the key slots that are missing for `recipients` and the slots that belong to other recipients.
+    """Find the key slots that are missing for `recipients`. If `remove_stale` is set, also find the slots that belong
+    to other recipients.
 
-    Raises `RepositoryRolledBack` if a trust document is missing, because recipients that are not listed in an older
-    document could otherwise lose their slots.
+    With `remove_stale`, a missing trust document raises `RepositoryRolledBack`. Otherwise, a valid recipient could lose
+    its slots because an older document does not list it.
     """
     if remove_stale:
         require_all_trust(read_catalogue(repository))
@@ -109,7 +113,11 @@ def plan_rewrap(
 
 
 def rewrap(repository: Repository, plan: RewrapPlan, progress: Progress | None = None) -> Rewrapped:
-    """Apply `plan`, adding as many key slots as possible. Storage errors are propagated, and the call can be retried."""
+    """Apply `plan`, adding and deleting as many key slots as possible.
+
+    Slots that cannot be encrypted, or whose deletion is refused, are listed in the result. Other storage errors are
+    propagated, and the call can then be retried.
+    """
     watch = progress if progress is not None else SilentProgress()
     added, failures = 0, []
     watch.begin(f"wrapping {counted(len(plan.missing), 'key')}", None)

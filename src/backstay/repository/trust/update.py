@@ -98,8 +98,8 @@ class Revocation:
 def plan_revocation(catalogue: Catalogue, writer: TrustedWriter, since: Mapping[str, int]) -> Revocation:
     """Plan the revocation of `writer`. `since` maps a lineage to the first sequence number that is no longer trusted.
 
-    In all other lineages, existing backups remain valid and later backups are ignored. A second revocation can only
-    extend the set of ignored backups. Raises `PointNotFound` if a lineage does not exist.
+    In all other lineages, the writer's existing backups remain valid and its later backups are ignored. A second
+    revocation can only extend the set of ignored backups. Raises `PointNotFound` if a lineage does not exist.
     """
     newest = {lineage.id: _newest(catalogue, lineage.id) for lineage in catalogue.lineages}
     for unknown in since.keys() - newest.keys():

@@ -107,8 +107,8 @@ class Journal(Protocol):
 
     @property
     def watermark(self) -> extension.Watermark | None:
-        """The barrier that notifies the Rust extension when entries are on disk, so that it can send replies without
-        calling Python. None if Python writes the WAL.
+        """The object from which the Rust extension learns which entries are on disk, so that it can send replies
+        without calling Python. It is None if Python writes the WAL.
         """
         ...
 
@@ -116,8 +116,8 @@ class Journal(Protocol):
         """Write `entries` after all earlier entries, and call `done` when they are durable. Callbacks may run on any
         thread but are called in order.
 
-        A transport that uses `gate` passes None for `done` and instead calls `waited` to report how long replies were
-        delayed.
+        A transport that uses `watermark` passes None for `done` and instead calls `waited` to report how long replies
+        were delayed.
         """
         ...
 
@@ -175,8 +175,8 @@ class Transport(Protocol):
         ...
 
     def delay(self) -> float:
-        """Return the number of seconds for which a call may have been delayed by a stall of the database thread. This
-        is normally a few milliseconds.
+        """Return how long pending calls may have been delayed because the database thread stalled, in seconds. This is
+        normally a few milliseconds.
         """
         ...
 

@@ -389,8 +389,8 @@ class Inbox:
         given, self._given = self._given, []
         self._held.append((self._submitted, given))
         self._held_count += len(given)
-        # The journal thread does not wake the event loop if no responses were held when its write finished, so check
-        # here as well.
+        # Check here as well, because the journal thread wakes the event loop only if a response was already waiting
+        # when the write finished.
         self._release()
 
     def _journalled(self, submission: int, size_bytes: int, failure: BackstayError | None) -> None:

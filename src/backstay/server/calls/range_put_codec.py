@@ -1,9 +1,10 @@
 """Convert Range and Put messages between protobuf and the tuples defined in `contract`.
 
 Range and Put make up most of the traffic, so the transport decodes them before they reach the handler. All other calls
-are passed on as protobuf. A Range also remains protobuf if it may read many keys (which any range at an older revision
-may do to compute its count), or if it uses a field that the tuple cannot represent (revision filters or an unknown sort
-order).
+are passed on as protobuf. A Range also remains protobuf in two cases:
+
+* It may read many keys. This applies to any key range at an older revision, because the keys must be counted.
+* It uses a field that the tuple cannot represent (revision filters or an unknown sort order).
 """
 
 from typing import cast

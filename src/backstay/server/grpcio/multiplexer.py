@@ -242,7 +242,7 @@ class ClientConnection(asyncio.Protocol):
             return
         loop = asyncio.get_running_loop()
         transport, _ = await loop.create_unix_connection(lambda: _Inner(self._multiplexer, outer), sock=inner)
-        if outer.is_closing():  # The client disconnected while we were connecting to grpcio.
+        if outer.is_closing():  # The client disconnected while the connection to grpcio was being established.
             transport.close()
             return
         self._inner = transport

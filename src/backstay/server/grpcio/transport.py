@@ -114,8 +114,8 @@ class GrpcTransport:
 
 
 MESSAGE_SLACK = 16 << 20
-"""The margin added to grpcio's message size limit. Oversized messages within this margin are rejected by backstay, and
-larger ones by grpcio.
+"""The margin added to grpcio's message size limit. backstay rejects messages that exceed the configured limit by up to
+this amount, and grpcio rejects larger ones.
 """
 LONGEST_MILLISECONDS = 2**31 - 1
 HANDSHAKE_SECONDS = 10

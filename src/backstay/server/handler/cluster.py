@@ -144,7 +144,9 @@ def _message(member: Member) -> rpc.Member:
 
 
 def _check_urls(urls: Iterable[str]) -> None:
-    """Raise `Refused` unless every URL is either of the form `scheme://host:port` or the address of a Unix socket."""
+    """Raise `Refused` unless there is at least one URL and all URLs are valid peer URLs. A peer URL is either
+    `http[s]://host:port` or the address of a Unix socket.
+    """
     given = list(urls)
     if not given or not all(map(_is_peer_url, given)):
         raise Refused(INVALID_URLS)

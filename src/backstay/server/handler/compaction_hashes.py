@@ -48,7 +48,7 @@ class CompactionHashes:
         return True
 
     def compute_if_idle(self, context: HandlerContext, revision: int, compacted: Revision) -> None:
-        """Call `compute`, unless another hash is being computed or too much background work is queued."""
+        """Start `compute` unless another hash is being computed or too much background work is queued."""
         if not self._under_way:
             with suppress(Refused):
                 self.compute(context, revision, compacted)

@@ -158,8 +158,9 @@ def status_of(problem: Refused | FormatError) -> Status:
 
 
 def unknown(answer: Answer) -> Answer:
-    """Wrap a handler so that rejected requests return the status code Unknown. etcd's Lock and Election services behave
-    this way because they are built on etcd's own client.
+    """Wrap a handler so that rejected requests return the status code Unknown.
+
+    This matches etcd, whose Lock and Election services are built on etcd's own client.
     """
 
     def answered(conn: Conn, token: Token, body: bytes, call: CallId) -> Reply:

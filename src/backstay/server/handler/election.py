@@ -1,5 +1,5 @@
-"""The Election service (v3election). Each candidate has a key in a queue, and the oldest key holds the value proclaimed
-by the leader.
+"""The Election service (v3election). Each candidate has a key in a queue. The oldest key belongs to the leader and
+holds the value that the leader has proclaimed.
 
 As in etcd, rejected requests return the status code Unknown.
 """

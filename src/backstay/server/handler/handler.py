@@ -33,7 +33,9 @@ from backstay.store.request_errors import Refused
 _RANGE, _PUT = int(Op.RANGE), int(Op.PUT)
 _LAST_WITH_ONE_ANSWER = 99
 _PREFETCHED_FROM = 4
-"""The minimum batch size at which it is faster to prefetch the keys' records and to perform single-key reads together."""
+"""The minimum number of calls in a batch for which the handler prefetches records and combines single-key reads.
+Smaller batches do not benefit from this.
+"""
 _OPEN, _MESSAGE, _HALF_CLOSE = int(Op.OPEN), int(Op.MESSAGE), int(Op.HALF_CLOSE)
 
 

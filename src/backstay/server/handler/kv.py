@@ -144,8 +144,10 @@ class KvService:
         return answer.revision, list(answer.items), answer.more, answer.total
 
     def get_all(self, calls: Sequence[Call]) -> list[Reply] | None:
-        """Return the replies for a batch in which every call reads the latest value of a single existing key, or None
-        for any other batch.
+        """Return the replies for a batch in which every call reads the latest value of a single existing key.
+
+        Return None if this fast path does not apply: the batch contains other calls, or authentication or encryption is
+        enabled.
         """
         state = self._access_of
         if state.access.enabled or state.sealing is not None:
@@ -169,9 +171,9 @@ class KvService:
         budget = ReadBudget(long_reads.MANY_KEYS)
         is_list = asked.range_end and range_request.is_in_key_order(asked)
         if is_list and range_request.most_keys(self._engine.state, asked) <= budget.keys:
-            limit = (
-                asked.limit if 0 < asked.limit <= budget.keys else budget.keys
-            )  # Without a smaller limit, the whole range fits in one page.
+            # The whole range fits within the budget, so the budget serves as the limit unless the client has set a
+            # smaller one.
+            limit = asked.limit if 0 < asked.limit <= budget.keys else budget.keys
             return self._engine.page(replace(asked, limit=limit), identity)
         outcome = self._engine.execute(asked, identity, budget=budget)
         if budget.oldest_unread is not None:

@@ -232,7 +232,7 @@ def _hash_kv_response(hashed: HashKV) -> rpc.HashKVResponse:
 
 
 class SnapshotStream(OneRequestStream):
-    """The Snapshot RPC, which streams the database file in 32 KiB chunks followed by its SHA-256 digest."""
+    """The Snapshot RPC, which streams the database file in chunks of up to 32 KiB, followed by its SHA-256 digest."""
 
     def __init__(self, context: HandlerContext) -> None:
         self._context = context

@@ -30,8 +30,8 @@ SLOW_BYTES = 16 << 20
 _NOPUT, _NODELETE = rpc.WatchCreateRequest.NOPUT, rpc.WatchCreateRequest.NODELETE
 
 _Routes = Sequence[tuple[Sequence[bytes], Sequence[StreamId]]]
-"""The routing table of a `WatcherGroup`. Each entry pairs a set of encoded watch IDs with the streams whose watchers
-have exactly those IDs.
+"""The routing table of a `WatcherGroup`. Streams are grouped by the watch IDs of their watchers, and each entry is a
+pair of (encoded watch IDs, streams).
 """
 
 Sink = Callable[[WatchBatch], None]
@@ -40,8 +40,8 @@ Sink = Callable[[WatchBatch], None]
 
 @dataclass(slots=True)
 class _Queued:
-    """An event batch that is queued for sending. If its events have not been read yet, it cannot be sent until
-    `messages` is set.
+    """An event batch that is queued for sending. If its events are still being read from the database, it is not sent
+    until `messages` has been set.
     """
 
     watcher: Watcher

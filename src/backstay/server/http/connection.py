@@ -84,7 +84,8 @@ class HttpConnection(asyncio.Protocol):
         except h11.RemoteProtocolError:
             return False
         self._advance()
-        # This stops a streaming response. A short response is still sent because the client may be waiting for it.
+        # Marking the client as disconnected stops a streaming response. A non-streaming response is still sent, because
+        # the client may have closed only its sending side.
         exchange.disconnected()
         return (
             self._current is exchange and self._transport is not None and self._transport.can_write_eof()

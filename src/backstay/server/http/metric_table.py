@@ -1,5 +1,5 @@
-"""The names, types and help texts of the unlabelled metrics used by etcd dashboards and alerts, in the order in which
-`/metrics` lists them.
+"""The names, types and help texts of the unlabelled metrics that etcd dashboards and alerts use. `/metrics` lists them
+in this order.
 """
 
 from typing import NamedTuple

@@ -1,6 +1,6 @@
 """Serve `/metrics` in the Prometheus text format, using etcd's metric names so that existing etcd dashboards work.
 
-    # HELP etcd_mvcc_put_total Puts.
+    # HELP etcd_mvcc_put_total Total number of put requests.
     # TYPE etcd_mvcc_put_total counter
     etcd_mvcc_put_total 17.0
 
@@ -129,7 +129,7 @@ class Metrics:
             yield _histogram(name, meaning, self._statistics.labelled_durations(name))
 
     def _asked_for(self) -> Mapping[str, float]:
-        """Return metrics that count completed calls, excluding operations inside transactions."""
+        """Return the metrics that count successful requests. Operations inside transactions are not counted."""
         sent = self._traffic.sent
         return {
             "etcd_mvcc_delete_total": sent[Op.DELETE_RANGE],

@@ -9,7 +9,11 @@ from backstay.telemetry.histograms import Durations
 
 
 class Statistics(Protocol):
-    """A source of server metrics and status. Metrics that are listed in `metric_table` but not provided here are reported as 0."""
+    """A source of server metrics and status.
+
+    If a metric in `metric_table` is neither provided here nor counted by the HTTP service, it is reported as 0 or with
+    its default from `metric_table.ALWAYS`.
+    """
 
     def numbers(self) -> Mapping[str, float]:
         """Return the unlabelled counters and gauges, keyed by metric name, such as `etcd_mvcc_put_total`."""

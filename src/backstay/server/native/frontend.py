@@ -32,14 +32,14 @@ lazy from backstay.server.listeners.mtls_certificates import ListenerCertificate
 lazy from backstay.server.native.tls import wire_tls
 
 OWN_FILES = 64
-"""The number of file descriptors reserved for the WAL, checkpoints and HTTP/1.1 clients, which need three each."""
+"""The number of file descriptors reserved for the WAL, checkpoints and HTTP/1.1 clients. Each HTTP/1.1 client needs three."""
 
 MOST_STREAMS = 100_000
 """The maximum number of concurrent streams per connection, unless `--max-concurrent-streams` is lower."""
 
 UNDELIVERED_BYTES = 64 << 20
-"""The number of unread response bytes at which a client's further calls are paused. Below this limit, a large list
-response does not delay other calls.
+"""The number of response bytes that a client may leave unread before the server pauses its further calls. Below this
+limit, a large list response does not delay other calls.
 """
 
 Bound = Sequence[socket.socket]

@@ -2,10 +2,10 @@
 
 A checkpoint writes the records that exist only in the WAL to the database file (the "base") and then truncates the WAL.
 
-* A checkpoint is due after `snapshot_count` entries, provided that checkpoints take no more than 5% of the time, or
-  when the records not yet in the database file use too much memory.
-* New records are normally added to the existing file. A child process rewrites the file if a quarter of it is compacted
-  history, if the space is needed to stay within the quota, or if a client requests defragmentation.
+* A checkpoint is due after `snapshot_count` entries, but is postponed so that checkpoints take no more than 5% of the
+  time. It is also due when the records that are not yet in the database file use too much memory.
+* New records are normally added to the existing file. A child process rewrites the file if a quarter of it is unused,
+  if the space is needed to stay within the quota, or if a client requests defragmentation.
 * `start` plans the checkpoint on the event loop thread. Another thread then writes the file and truncates the WAL.
 * `finish` switches the server to the new file, again on the event loop thread.
 
@@ -33,7 +33,9 @@ _UNUSED_SHARE, _UNUSED_BYTES = 4, 4 << 20
 _QUOTA_SHARE = 10
 _LEAST_LOG_BYTES = 1 << 20
 _SHARE_OF_TIME = 20
-"""The pause after a checkpoint, as a multiple of the time that the checkpoint took."""
+"""The minimum pause after a checkpoint, as a multiple of the time that it took. The pause only postpones checkpoints
+that are due because of `snapshot_count`.
+"""
 _RETRY_SECONDS = 60.0
 
 Done = Callable[[BackstayError | None], None]
@@ -151,8 +153,10 @@ class Checkpointing:
         self._thread.start()
 
     def finish(self) -> dict[int, KeyValue]:
-        """Switch to the new database file. Return the records that were held in memory so that the caller can free them
-        incrementally (see `StoreState.adopt_base`).
+        """Complete the running checkpoint by switching to the new database file, or schedule a retry if it failed.
+
+        Return the records that no longer need to be held in memory, so that the caller can free them incrementally (see
+        `StoreState.adopt_base`).
         """
         plan, callbacks = self._plan, self._callbacks
         held: dict[int, KeyValue] = {}

@@ -59,12 +59,12 @@ full queue waits almost 30 seconds.
 """
 _READ_BYTES = 1 << 20
 _MOST_APPENDED = 100_000
-"""The number of records not yet in the database file above which snapshots are built in a child process, because
-building them would be slow.
+"""The threshold for building snapshots in a child process. Building a snapshot is slow if more than this number of
+records have not yet been written to the database file.
 """
 _MIN_BYTES_TO_RETURN = 16 << 20
-"""The minimum amount of freed memory to return to the operating system. Returning memory blocks allocations for several
-milliseconds.
+"""The amount of freed memory at which it is returned to the operating system. Smaller amounts are kept because
+returning memory blocks allocations for several milliseconds.
 """
 _RECORDS_PER_STEP = 2_000
 """The number of records to free per step, chosen so that a step takes less than a millisecond."""
@@ -187,7 +187,7 @@ class StoreRunner:
 
     @property
     def watermark(self) -> extension.Watermark | None:
-        """The journal's durability watermark, if it has one. See `Journal.gate`."""
+        """The journal's durability watermark, if it has one. See `Journal.watermark`."""
         return self.store.journal.watermark if self.store is not None else None
 
     def submit(self, entries: Sequence[bytes], done: Done | None) -> None:
@@ -248,7 +248,7 @@ class StoreRunner:
             self._places.release()
 
     def defragment(self, done: Callable[[BackstayError | None], None]) -> None:
-        """Request an immediate checkpoint that rewrites the database file."""
+        """Request an immediate checkpoint that rewrites the database file. Raises `Refused` if the server is read-only."""
         if self._checkpointing is None:
             raise Refused(request_errors.READ_ONLY)
         self._checkpointing.request(done)

@@ -147,7 +147,7 @@ def _check_times(texts: Texts) -> None:
 
 
 def _check_cluster(texts: Texts, name: str, peers: tuple[Url, ...]) -> None:
-    """Raise an error unless `--initial-cluster` lists only this member, with its advertised peer URLs."""
+    """Validate `--initial-cluster` if it is set. It must list only this member, with the member's advertised peer URLs."""
     if not texts.has("initial-cluster") or not texts.text("initial-cluster"):
         return
     members: dict[str, set[Url]] = {}

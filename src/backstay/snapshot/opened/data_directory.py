@@ -3,12 +3,12 @@
 If etcd was killed, at least the last 100 ms of writes are missing from its database but present in the WAL (see
 etcd-files, section 12). The entries after the database's `consistent_index` are therefore applied in memory. In a
 single-member cluster, all entries are committed. In a larger cluster, only entries up to the WAL's commit index are
-applied. Later entries may still be acknowledged writes, because a follower learns of a commit after the client does,
-and `adopt_log` applies them too, as a new leader would. The files are not modified, and the directory of a running etcd
-is rejected.
+applied. Later entries may still be acknowledged writes, because a follower learns of a commit after the client does.
+With `adopt_log`, they are applied too, as a new leader would apply them. The files are not modified, and the directory
+of a running etcd is rejected.
 
-An operator may have copied another cluster's database into the directory. No entries are therefore applied if the
-earlier WAL entries contradict the database (see `store.foreign_database`).
+If the earlier WAL entries contradict the database, no entries are applied, because an operator may have copied another
+cluster's database into the directory (see `store.foreign_database`).
 """
 
 import contextlib
@@ -46,8 +46,8 @@ def open_directory(
     uncommitted entries are applied too.
 
     Raises the errors of `open_file`, `DirectoryInUse`, `SourceUnknown` if `path` is not a data directory, and
-    `DirectoryInconsistent` if the database and WAL do not match. With `database_alone`, a mismatched WAL is ignored
-    instead.
+    `DirectoryInconsistent` if the database and WAL do not match. If `database_alone` is true and the database exists, a
+    mismatched WAL is ignored instead.
     """
     member = member_directory(path)
     with contextlib.ExitStack() as opened:
@@ -263,7 +263,7 @@ def counts_without_commit(state: StoreState, entry: LogEntry) -> bool:
     """Check whether an entry above the commit index should be treated as committed.
 
     In a single-member cluster, every entry is committed, but etcd 3.6 and 3.7 often store a commit index one below the
-    last acknowledged entry. Entries that precede the first known member are part of cluster bootstrap.
+    last acknowledged entry. Membership changes that bootstrap the cluster are also treated as committed.
     """
     return state.cluster.is_single or (not state.cluster.is_founded and entry.kind is EntryType.CONF_CHANGE)
 

@@ -80,7 +80,7 @@ _OTHERS: tuple[tuple[re.Pattern[bytes], str, str], ...] = tuple(
 
 def is_database(head: bytes) -> bool:
     """Check whether `head` is the start of a bbolt database, the format of every snapshot. The result is False if the
-    first page is corrupt.
+    magic number in the first page is corrupt.
     """
     return head[_DATABASE_MAGIC_AT : _DATABASE_MAGIC_AT + 4] == _DATABASE_MAGIC
 

@@ -41,9 +41,9 @@ _ENDS = (KeyboardInterrupt, SystemExit, GeneratorExit)
 class MappedFile:
     """A read-only memory-mapped file that must not be modified until it is closed.
 
-    `close` raises `SourceChanged` if the file has been modified. This error replaces any exception in flight, because
-    the modification may have caused that exception. A caller that derives a new file from the mapped file must call
-    `require_unchanged` before publishing it. Modifications after that call are ignored.
+    `close` raises `SourceChanged` if the file has been modified. This error replaces an error that is already being
+    raised, because the modification may have caused it. A caller that derives a new file from the mapped file must call
+    `require_unchanged` before publishing it. After that call, `close` no longer checks for modifications.
     """
 
     def __init__(self, path: Path, *, refuse_in_use: bool) -> None:
@@ -130,7 +130,11 @@ class MappedFile:
         )
 
     def close(self) -> None:
-        """Unmap the file and release its lock, first calling `require_unchanged` unless the caller has already done so."""
+        """Unmap the file and release its lock.
+
+        This first calls `require_unchanged`, unless that check has already passed or an exception in `_ENDS` is being
+        handled.
+        """
         if not self._is_open:
             return
         self._is_open = False

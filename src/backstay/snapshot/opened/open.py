@@ -31,8 +31,9 @@ def open_store(
     """Open a snapshot file, a data directory or a directory that contains one snapshot. Pass `wal_directory` if the WAL
     is outside the data directory.
 
-    Raises the errors of `open_file` and `open_directory`, `Usage` if `--adopt-log` is set but `path` is only the
-    database file, and `SourceUnknown` if a directory does not contain exactly one snapshot.
+    Raises the errors of `open_file` and `open_directory`, and `Usage` if `--adopt-log` is set but `path` is only the
+    database file. Raises `SourceUnknown` for a directory that is not a data directory and does not contain exactly one
+    snapshot.
     """
     adopt_log = unpacking is not None and unpacking.adopt_log
     if not file_status.is_dir(path):

@@ -67,10 +67,12 @@ class _IndexTooLargeError(RuntimeError):
 
 
 def snapshot_pieces(kind: str, source: BinaryIO, where: str) -> Iterator[bytes]:
-    """Yield the content of the only snapshot in an archive, in chunks.
+    """Yield the content of the only snapshot in an archive, in chunks. If the archive contains just one file, that file
+    is assumed to be the snapshot.
 
-    Raises `NoSnapshot` unless the archive contains exactly one snapshot, `DecryptionFailed` for a password-protected
-    zip file, and an exception from `compression.DAMAGE` if the archive is corrupt.
+    Raises `NoSnapshot` if the archive contains no snapshot, several snapshots or a data directory. Raises
+    `DecryptionFailed` for a password-protected zip file, and an exception from `compression.DAMAGE` if the archive is
+    corrupt.
     """
     reader = _IndexReader(source)
     if kind == ZIP:

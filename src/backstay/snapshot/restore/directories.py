@@ -35,7 +35,11 @@ _OF_FILE_SYSTEMS = {"lost+found"}
 
 
 def refuse_occupied_targets(targets: tuple[Target, ...], parent: Path | None) -> None:
-    """Raise `TargetExists`, with etcd's error message, unless every target is missing or an empty directory."""
+    """Raise `TargetExists`, with etcd's error message, unless every target is missing, an empty directory or an empty
+    volume.
+
+    The same error is raised if a WAL directory would also contain the database.
+    """
     directories = [(parent, "directory")] if parent is not None else []
     for target in targets:
         directories.append((target.directory, "data-dir"))

@@ -57,8 +57,8 @@ class Changes:
     clear_alarms: bool = False
     leases: LeaseTreatment = LeaseTreatment.KEEP
     dropped_ttl: int = 0
-    """The TTL up to which leases are dropped even in `keep` mode. Their keys are deleted at a revision within the
-    bumped range, so a bump is required.
+    """The TTL threshold for dropping leases in `keep` mode: leases with this TTL or less are dropped. This requires a
+    revision bump, because their keys are deleted at one of the revisions that the bump skips.
     """
 
 
@@ -195,8 +195,8 @@ def _recreated(facts: SourceFacts, changes: Changes) -> tuple[int, ...]:
 
 
 def bump_after(served_revision: int, source_revision: int) -> int:
-    """Return a revision bump large enough to exceed `served_revision`. The source may predate earlier restores, each of
-    which bumped the revision.
+    """Return a revision bump that takes the source past `served_revision`. More than the default bump may be needed,
+    because the cluster may have been restored and bumped since the source was backed up.
     """
     return DEFAULT_BUMP * (1 + max(0, round((served_revision - source_revision) / DEFAULT_BUMP)))
 

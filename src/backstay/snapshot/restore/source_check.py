@@ -166,8 +166,8 @@ class SourceDigest:
 def examine(
     store: OpenedStore, *, skip_hash_check: bool, progress: Progress, digest: PendingDigest | None = None
 ) -> SourceFacts:
-    """Read and check the whole source. Raises `TrailerMismatch` if its SHA-256 is wrong, or `SnapshotInvalid` if it is
-    corrupt.
+    """Read and check the whole source. Raises `SnapshotInvalid` if it is corrupt. Raises `TrailerMismatch` if its
+    SHA-256 is wrong, unless `skip_hash_check` is set.
 
     If `digest` is given, the SHA-256 is assumed to be correct, and the caller must verify it later with
     `digest.require`.
@@ -219,8 +219,8 @@ def examine(
 def facts_of_contents(
     contents: Contents, *, description: str, file_size: int, revision: Revision, compact_revision: Revision
 ) -> SourceFacts:
-    """Build the source properties that do not require reading the records. They assume a valid snapshot, which only
-    `examine` verifies.
+    """Build the source properties that are known without reading the records. The snapshot is assumed to be valid,
+    because only `examine` verifies it.
     """
     return SourceFacts(
         description=description,

@@ -17,7 +17,7 @@ def own_target(
     """Return the restore target for one member, which defaults to NAME.etcd if `data_directory` is empty. Raises
     `MembershipInvalid` if the member's name or URLs are invalid.
     """
-    # An empty value, such as one from an unset shell variable, is an error and does not select the default.
+    # An empty name or URL list, for example from an unset shell variable, is an error and does not select the default.
     own = cluster.member(members.DEFAULT_NAME if name is None else name)
     members.check_advertised(own, members.DEFAULT_PEER_URLS if advertised is None else advertised)
     if not data_directory:

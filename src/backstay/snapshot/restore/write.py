@@ -5,7 +5,7 @@
         snap/     0700    db (0600): the rebuilt database; TERM-N.snap (0600): the Raft snapshot
         wal/      0700    0000000000000000-0000000000000000.wal (0600): the new WAL
 
-Directories that share a parent are published together. An error does not leave any new directory behind.
+Directories that share a parent are published together. An error does not leave an incomplete data directory behind.
 """
 
 from pathlib import Path

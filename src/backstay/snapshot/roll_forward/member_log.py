@@ -55,15 +55,13 @@ class MemberLog(Closing):
 
     @cached_property
     def highest_index(self) -> int:
-        """The highest entry index known to have existed according to the member's files. That entry may be missing from
-        the WAL.
-        """
+        """The highest entry index that the member's files refer to. The entry itself may be missing from the WAL."""
         names = (raft_snapshot.parse_name(file.name) for file in file_status.glob(self._member / "snap", "*.snap"))
         applied = self.remains.consistent_index if self.remains is not None else 0
         return max(self.stretches.highest_index, applied, *(name.index for name in names if name is not None))
 
     def require_unchanged(self) -> None:
-        """Raise `SourceChanged` if a WAL file has been modified since it was opened."""
+        """Raise `SourceChanged` if a memory-mapped WAL file has been modified since it was opened."""
         for file in self._files:
             file.require_unchanged()
 

@@ -36,8 +36,8 @@ _ALL_KEYS = KeyRange(b"", None)
 
 @dataclass(frozen=True, slots=True)
 class Proof:
-    """The result of matching a WAL to a backup. `state` is the backup's data, ready to apply the entries of `stretch`
-    that follow its `consistent_index`.
+    """The result of matching a WAL to a backup. `state` holds the backup's data. The replay continues with the first
+    entry of `stretch` after `state.consistent_index`.
     """
 
     state: Replay
@@ -83,8 +83,8 @@ def prove(backup: OpenedStore, log: MemberLog, progress: Progress) -> Proof:
     for applied in applied_indexes(state):
         found = _prove_at(backup, log, state, stretch, applied, progress)
         if isinstance(found, Proof):
-            # etcd 3.5.0 to 3.5.2 may not have applied the last entry. The revision does not reveal this for these
-            # request types, but they are safe to apply again.
+            # etcd 3.5.0 to 3.5.2 may not have applied the last entry. For the requests in `_REPEATABLE`, the revision
+            # does not show whether it did, but applying them again is safe.
             is_repeated = len(applied_indexes(state)) > 1 and isinstance(_body(stretch, index), _REPEATABLE)
             state.consistent_index = index - 1 if is_repeated else applied
             return found
@@ -186,11 +186,11 @@ def _prove_at(
 
 
 def _begins_with_recovery(log: MemberLog, stretch: Stretch, backup: OpenedStore, overlap: Overlap) -> bool:
-    """Check whether the WAL belongs to a member created by the backup's last recovery, and contains every write since
-    that recovery.
+    """Check whether this is the WAL of a member that the backup's last recovery created, and whether it contains every
+    write since that recovery.
 
-    The founding member's ID is random. The ID of a member that joined later depends on the time, so only this cluster
-    can list both IDs.
+    The member IDs identify the cluster. The founding member's ID is random, and the ID of a member that joined later
+    depends on the time at which it joined, so no other cluster can list both IDs.
     """
     recoveries = decode_recoveries(backup.item(schema.META, schema.RECOVERIES))
     owner = log.stretches.metadata
@@ -257,7 +257,7 @@ def _difference(backup: OpenedStore, state: StoreState, replayed: Replay, index:
 
 
 def _rules(state: StoreState) -> tuple[object, ...]:
-    """Return the state, other than keys, that determines whether a request is rejected: leases, alarms and auth settings."""
+    """Return the leases, alarms and auth settings. Together with the keys, they determine whether a request is rejected."""
     access = state.access
     return set(state.leases.granted), state.alarms, access.enabled, set(access.users), set(access.roles)
 

@@ -57,8 +57,8 @@ class Replay(StoreState):
         self._place, self._data = 0, b""
         """The WAL offset and data of the entry being applied."""
         self._assumed_compaction = self.compact_revision if self.compact_revision == self.revision else None
-        """The compact revision, if it may be artificial. A repository marks a backup as compacted when it drops the
-        backup's history, but the cluster may still have had that history.
+        """The compact revision if it may not reflect a real compaction, and None otherwise. A repository marks a backup
+        as compacted when it drops the backup's history, but the cluster may still have had that history.
         """
 
     def elements(self, last_index: int, commit: int, progress: Progress) -> Iterator[Element]:

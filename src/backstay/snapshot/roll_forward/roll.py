@@ -119,7 +119,9 @@ class _Roll:
         self._is_adopted = adopt_log and not self._stretch.damage
         self._archive = archive
         self._ahead = ""
-        """A description of the cross-checked source that has newer records than the WAL, if there is one."""
+        """A message that names the cross-checked source with newer records than the WAL, or an empty string if there is
+        no such source.
+        """
 
     def new_elements(self) -> Iterator[Element]:
         """Yield the records that the WAL adds. They are valid only if the iteration completes without an error."""

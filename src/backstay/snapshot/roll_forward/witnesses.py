@@ -22,7 +22,7 @@ from backstay.snapshot.salvage.roots import find_roots, read_bucket
 from backstay.telemetry import SilentProgress
 
 type _Stored = tuple[bytes, bytes, Found | None]
-"""An element's key and value, and its leaf page if that page is reachable in a database's B+tree."""
+"""An element's key, value and leaf page. The page is None unless it is reachable in a database's B+tree."""
 
 _END: _Stored = (b"\xff" * (mvcc.TOMBSTONE_KEY_SIZE + 1), b"", None)
 _TEXT = frozenset((*range(0x20, 0x7F), *b"\t\n\r"))
@@ -170,8 +170,8 @@ class DatabaseWitness(Witness):
             return False
         if mvcc.decode_revision(key).main in self._logged:
             return True
-        # A client writes different text or replaces a whole binary value, whereas corruption repeats a single byte or
-        # overwrites part of the value with noise.
+        # Corruption typically repeats a single byte or overwrites part of a value with noise. A value from a different
+        # history would instead contain different text, or be a completely different binary value.
         changed = [byte for byte, right in zip(found, expected, strict=True) if byte != right]
         return not _TEXT.issuperset(changed) and (
             len(set(changed)) == 1 or len(changed) < _NEARLY_ALL * len(ours.value)

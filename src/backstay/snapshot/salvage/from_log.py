@@ -1,5 +1,7 @@
-"""Recover data from the WAL during a salvage. If the WAL contains the entire history, all data comes from it; otherwise
-it supplies lost and newer records.
+"""Recover data from the WAL during a salvage.
+
+If the WAL contains the database's entire history, all data is taken from the WAL. Otherwise, the WAL supplies only lost
+and newer records.
 """
 
 from collections.abc import Iterable

@@ -82,10 +82,11 @@ def recover_records(
 
 
 def _find_anchors(log: LogRemains, applied: int, items: Iterable[Item]) -> dict[Anchor, int]:
-    """Find the writes that appear both in the WAL and on a page, and map each to the index of the previous matching
-    entry, or 0.
+    """Find the anchors, which are the writes that appear both in the WAL and on a page.
 
-    An entry matches a record if the key and value are equal. If several entries match, the latest possible one is used.
+    A WAL entry matches a record if their keys and values are equal. If several entries match, the latest possible one
+    becomes the anchor. The result maps each anchor to the index of the previous matching entry, or to 0 if there is
+    none.
     """
     indexes_by_content: dict[int, list[int]] = {}
     for entry in log.entries(log.first_index):
@@ -227,7 +228,7 @@ def compacted_changes(logged: LoggedWrites, writes: Mapping[int, Write], compact
     for write in logged.between(min(mains), last):
         for change in write.changes:
             _, main = newest.get(change.key, (0, 0))
-            # Otherwise, the write's comparison failed.
+            # Skip a write that expected an outdated revision, because its comparison failed.
             if change.key in newest and write.expected.get(change.key, main) >= main:
                 newest[change.key] = write.index, 0 if change.value is None else mains.get(write.index, main)
         if write.ended_lease:

@@ -39,8 +39,9 @@ class Missing:
 
 @dataclass(slots=True)
 class Tally:
-    """Statistics about the salvaged records, as returned by `count`. `doubtful` maps each key whose latest record may
-    have been deleted to that record's revision.
+    """Statistics about the salvaged records, as returned by `count`.
+
+    `doubtful` contains the keys that may have been deleted, and maps each of them to the revision of its latest record.
     """
 
     counts: dict[Origin, int] = field(default_factory=lambda: dict.fromkeys(Origin, 0))

@@ -36,9 +36,9 @@ class Origin(IntEnum):
 
     TREE = 0
     STRAY = 1
-    """Found on a page outside the B+tree, but known to be valid."""
+    """A record that was found on a page outside the B+tree and is known to be valid."""
     DOUBTFUL = 2
-    """Found on a page outside the B+tree, and may since have been deleted."""
+    """A record that was found on a page outside the B+tree and may since have been deleted."""
     LOG = 3
 
 

@@ -4,9 +4,9 @@ If the WAL still contains entry 1, all entries are applied to an empty database,
 Otherwise, the entries missing from the database are applied on top of the recovered records.
 
 Kubernetes writes are conditional, as in "if KEY is still at revision 4711, then ...". If the record for revision 4711
-has been lost, the write would now fail even though it was acknowledged. A comparison is therefore treated as true if
-its revision is later than all known revisions of the key. The comparison also reveals which key was written at that
-revision.
+has been lost, the write would now fail even though it was acknowledged. A comparison is therefore treated as true if it
+expects a revision that the database has reached but that is later than all known revisions of the key. The comparison
+also reveals which key was written at that revision.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -51,7 +51,7 @@ class Replayed:
 
 
 def replay_everything(log: LogRemains) -> Replayed:
-    """Replay a WAL that contains the entire history into an empty database."""
+    """Replay the whole WAL into an empty database. The WAL must contain the entire history."""
     replayed = Replayed(load_state(empty_database()))
     for entry in log.entries(1):
         _apply(replayed, entry)
@@ -67,8 +67,8 @@ def replay_tail(
     *,
     is_estimated: bool = False,
 ) -> Replayed:
-    """Replay the WAL from index `start` on a database at `revision` that consists of the `found` records and the other
-    `buckets`.
+    """Replay the WAL from index `start` on top of the recovered data. That data consists of the records in `found` and
+    the other `buckets`, and is at `revision`.
 
     Each missing entry is counted as one revision, because almost all entries are writes.
     """

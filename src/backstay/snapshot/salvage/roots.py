@@ -22,10 +22,10 @@ from backstay.formats.bbolt.damaged_file import NO_ROOT, Found, Hole, branch_at,
 
 @dataclass(frozen=True, slots=True)
 class Roots:
-    """The headers of the buckets that were found. `is_newest` is false if a later transaction has been lost.
+    """The headers of the buckets that were found. `is_newest` is false if a later transaction may have been lost.
 
-    bbolt preserves all pages of the two transactions referenced by its meta pages. The pages of an older tree may have
-    been reused, so that tree may be incomplete, and `keeps_its_pages` is then false.
+    bbolt preserves all pages of the two transactions referenced by its meta pages. If the headers come from an older
+    tree, `keeps_its_pages` is false, because some of that tree's pages may have been reused.
     """
 
     headers: Mapping[bytes, bytes] = field(default_factory=dict)

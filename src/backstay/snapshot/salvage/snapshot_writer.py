@@ -50,8 +50,10 @@ def _write(salvage: Salvage, target: Path, disk: Disk, progress: Progress) -> st
 
 
 def _records(salvage: Salvage) -> Iterator[Element]:
-    """Return the records that survive compaction. Compacted records are dropped because some may have been lost
-    undetected, which would leave gaps in key versions.
+    """Return the records that survive compaction.
+
+    The compacted records are dropped because some of them may have been lost without detection. Keeping the rest would
+    then leave gaps in key versions.
     """
     heads = ((pack(mvcc.decode_revision(item.key)), item.user_key) for item in salvage.items())
     survives = survivor_test(heads, salvage.written_compact_revision)

@@ -64,11 +64,13 @@ def running_source(
     is_named: bool = True,
     sender: Endpoint | None = None,
 ) -> Iterator[ChosenMember]:
-    """Select a member to snapshot from the endpoints in `options`, and prepare to compare it with all other members.
+    """Select a member to snapshot from the endpoints in `options`. If `with_others` is true, also prepare to compare it
+    with the other voting members.
 
-    If none of the endpoints has quorum, the other members are tried, unless the user specified the endpoints explicitly
-    (`is_named`). If `sender` is given, that member is used. Raises `NoHealthyEndpoint` or, if there is only one
-    endpoint, its error.
+    If none of the endpoints has quorum and `with_others` is true, the other members are tried too, unless the user
+    specified the endpoints explicitly (`is_named`). If `sender` is given, that member is used.
+
+    Raises `NoHealthyEndpoint` if no endpoint is usable. If there is only one endpoint, its own error is raised instead.
     """
     with contextlib.closing(_Clients(options, clock)) as clients:
         healths = health_of([clients.of(endpoint) for endpoint in dict.fromkeys(options.endpoints)])
@@ -105,8 +107,10 @@ def _status(health: EndpointHealth) -> MemberStatus:
 
 
 def _serves_same_cluster(health: EndpointHealth, known: MemberStatus) -> bool:
-    """Check whether an endpoint is healthy and still serves the same cluster. The address may have been reassigned, and
-    a wiped etcd has the same IDs but a lower revision.
+    """Check whether an endpoint is healthy and still serves the same cluster.
+
+    The address may have been reassigned to another etcd. The revision is checked too, because an etcd whose data has
+    been wiped has the same IDs as before but a lower revision.
     """
     if health.status is None or health.read_revision is None or health.is_corrupt:
         return False
@@ -119,6 +123,7 @@ def _voters(
     """Return the endpoints of the voting members, and the error if the member list could not be read.
 
     Each member is contacted at the endpoint that the user specified, or otherwise at its first advertised client URL.
+    Members without an address are omitted.
     """
     statuses = {health.endpoint: health.status for health in healths if health.status is not None}
     passed_over = {status.header.member_id for status in statuses.values() if status.is_learner}

@@ -46,11 +46,11 @@ MODE = 0o600
 _PAUSES = (0.5, 2.0, 4.0)
 """The delay in seconds before each retry when a lagging follower has sent a stale snapshot."""
 _QUICKLY_HASHED_BYTES = 128 << 20
-"""The largest database for which every backup requests a fresh HashKV from all members, which also covers the latest
-writes.
+"""The size limit for comparing fresh hashes in every backup. Up to this database size, each backup requests a fresh
+HashKV from all members, which also covers the latest writes.
 
 A member blocks writes while computing HashKV, for about half a second per GiB, so backups of larger databases rely on
-`stored_hash_check`. They do not request a fresh hash from the member that sent the snapshot, because it would cover the
+`stored_hash_check`. They never request a fresh hash from the member that sent the snapshot, because it would cover the
 same pages as the SHA-256 that was just received.
 """
 
@@ -157,8 +157,10 @@ def saved_without_name(
     """Save a verified snapshot to an anonymous file in `directory`, which is deleted at the end of the `with` block.
 
     Inside the block, the file can be opened at the report's `path`. The history of member comparisons is kept in the
-    `state` directory. Raises the same errors as `save`, except that a member that differs from a larger group is only
-    reported as a finding.
+    `state` directory.
+
+    Raises the same errors as `save`, with one exception: if the members that match the snapshot form the largest group,
+    differing members are reported as findings instead.
     """
     began = clock.monotonic()
     with translated(directory):
@@ -246,8 +248,8 @@ def _prove(
 def _prove_backup(
     path: Path, *, source: SnapshotSource, state: Path | None, clock: Clock, progress: Progress, classifies: bool
 ) -> SaveProof:
-    """Verify a snapshot for a backup. Unlike `_prove`, this avoids pausing writes on a large database and requires only
-    a majority of members to match.
+    """Verify a snapshot for a backup. Unlike `_prove`, this avoids pausing writes on a large database. It also
+    tolerates differing members, provided that the members that match the snapshot form the largest group.
     """
     is_small = path.stat().st_size <= _QUICKLY_HASHED_BYTES
     history = HashHistoryFile(state, source.cluster_id)

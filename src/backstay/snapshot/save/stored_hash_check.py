@@ -86,7 +86,10 @@ def check_stored_hashes(
 def note_fresh_hashes(
     sender: HashSource, comparisons: Sequence[Comparison], revision: int, file: HashHistoryFile, now: float
 ) -> None:
-    """Record which members belong to the largest matching group and which differ from it."""
+    """Record in the hash history which members belong to the largest matching group and which differ from it.
+
+    Nothing is recorded unless that group has at least two members and outnumbers all differing members together.
+    """
     same = agreeing_with_snapshot(sender.member_id, comparisons)
     different = frozenset(one.member_id for one in comparisons if one.verdict is Verdict.DIFFERENT)
     other_group = frozenset(one.member_id for one in largest_other_group(comparisons))
@@ -99,8 +102,10 @@ def note_fresh_hashes(
 
 
 def _due(sender: HashSource, others: Sequence[HashSource], history: HashHistory, now: float) -> tuple[HashSource, ...]:
-    """Return the members that must compute a fresh hash. The sender never does; if it is due, all other members are
-    compared with its snapshot instead.
+    """Return the members that must compute a fresh hash.
+
+    The sender is never included. If the sender is due for a check, all other members are returned so that they are
+    compared with its snapshot.
     """
     if history.is_due(sender.member_id, now):
         return tuple(others)

@@ -30,8 +30,8 @@ class _Backup(NamedTuple):
 
 
 class ReplacedVersions:
-    """Compares backups to find overwritten and deleted versions of the keys for which `is_chosen` returns true. `seek`
-    must not skip any of those keys. Errors from `PointReader` are propagated.
+    """Compares backups to find overwritten and deleted versions of keys. `is_chosen` selects the keys, and `seek` must
+    not skip any selected key. Errors from `PointReader` are propagated.
     """
 
     def __init__(self, repository: Repository, is_chosen: Callable[[bytes], bool], seek: Seek) -> None:
@@ -42,8 +42,10 @@ class ReplacedVersions:
         self._last: dict[str, _Backup] = {}
 
     def between(self, older: Manifest, newer: Manifest) -> Iterator[tuple[KeyValue, KeyValue | None]]:
-        """Yield each key version since backup `older` that is no longer current in backup `newer`, paired with the
-        current version, if any. Call this for the newest pair of backups first.
+        """Yield the key versions that were overwritten or deleted between the backups `older` and `newer`. Each is
+        paired with the key's version in `newer`, or with None if the key was deleted.
+
+        Call this for the newest pair of backups first.
         """
         after, before = self._backup(newer), self._backup(older)
         since = (record for record in after.records if record.main > before.revision and not record.tombstone)

@@ -59,8 +59,8 @@ these files from the `snap` directory on startup.
 _SNAP_MODE = 0o644
 
 Builder = Callable[[Path, int, Path, StoreDisk], None]
-"""A function that builds a database at a target path from a member directory, up to a given WAL index. Tests use a
-builder that runs in-process.
+"""A function that builds a database from a member directory, up to a given WAL index, and writes it to a target path.
+Tests use a builder that runs in-process.
 """
 
 
@@ -189,8 +189,8 @@ def _shorten_log(store: DurableStore, plan: CheckpointPlan, snap: Path) -> None:
     Raft snapshots.
     """
     if plan.index <= FOUNDING_ENTRY:
-        # Do not write a snapshot record at the first entry, because that would mark the WAL as following a restore and
-        # not containing all keys (see `wal.follows_a_restore`).
+        # Do not write a snapshot record at the first entry. Readers would conclude that the directory was created by a
+        # restore, and that the WAL therefore does not contain all keys (see `wal.follows_a_restore`).
         return
     name = RaftSnapshotName(plan.term, plan.index)
     if not file_status.exists(snap / str(name)):
@@ -256,7 +256,10 @@ def _remove_left_over(snap: Path, name: str) -> None:
 
 
 def _old_segments(store: DurableStore, index: int) -> list[SegmentName]:
-    """Return the WAL segments that are no longer needed because they precede the last segment that starts at or before `index`."""
+    """Return the WAL segments that are no longer needed.
+
+    The oldest segment that must be kept is the last one that starts at or before `index`.
+    """
     names = store.journal.segments()
     needed = max((name for name in names if name.first_index <= index), default=names[0])
     return [name for name in names if name < needed]

@@ -52,8 +52,8 @@ Item = tuple[bytes, bytes]
 
 END_OF_KEYS = b"\0"
 _NICENESS = 5
-"""The checkpoint process runs at only slightly lower priority than the server, because clients may be waiting for a
-snapshot that it is building.
+"""The nice increment of the checkpoint process. Its priority is only slightly lower than the server's, because clients
+may be waiting for a snapshot that it is building.
 """
 
 

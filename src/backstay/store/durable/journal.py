@@ -113,7 +113,7 @@ class Journal:
         self._writer.flush()
 
     def begin_segment(self) -> None:
-        """Start a new WAL segment so that a checkpoint can delete the segments that contain all earlier entries."""
+        """Start a new WAL segment so that a checkpoint can delete all entries submitted so far."""
         self._refuse_when_closed()
         self._writer.begin_segment()
         self._writer.flush()

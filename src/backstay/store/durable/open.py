@@ -108,8 +108,8 @@ class DurableStore:
         return self.directory / MEMBER
 
     def submit(self, entries: Sequence[bytes], done: Done | None) -> None:
-        """Append requests that have already been applied to `state` to the WAL. `done` is called once they are durable.
-        Raises `JournalStopped` if an earlier write has failed.
+        """Append requests to the WAL. They must already have been applied to `state`. `done` is called once they are
+        durable. Raises `JournalStopped` if an earlier write has failed.
         """
         self.state.consistent_index = self.journal.submit(entries, done)
         if entries:
@@ -400,8 +400,9 @@ def _cut_torn_tail(wal_dir: Path, log: Log, disk: StoreDisk) -> None:
 
 
 def check_keys(directory: Path, state: StoreState, sealing: Sealing | None, given_up: tuple[str, ...]) -> None:
-    """Raise `StoreKeyMissing` if an encryption key that the database needs is missing from `sealing`, unless the key is
-    listed in `given_up`.
+    """Raise `StoreKeyMissing` if the database needs an encryption key that `sealing` does not contain.
+
+    The keys listed in `given_up` may be missing, and are declared lost. `given_up` is ignored if `sealing` is None.
     """
     note = state.sealing_note
     if note is None:

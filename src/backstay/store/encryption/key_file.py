@@ -29,8 +29,8 @@ def label_for(secret: bytes) -> bytes:
 
 
 def new_key_file(secret: bytes, older: str = "") -> str:
-    """Return the contents of a key file that lists `secret` first, followed by the keys from `older`, the contents of
-    the previous key file.
+    """Return the contents of a new key file that lists `secret` first. `older` is the text of the previous key file,
+    whose keys are listed after the new one.
     """
     lines = [line for line in older.splitlines() if line.strip() and not line.startswith("#") and line.strip() != PLAIN]
     return _HEAD + "\n".join((base64.b64encode(secret).decode(), *lines)) + "\n"

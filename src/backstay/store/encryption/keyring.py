@@ -2,7 +2,7 @@
 
 A value is treated as encrypted if it starts with the prefix of one of the configured encryption keys, and as plaintext
 otherwise. Clients are therefore not allowed to write values with such a prefix, because the server would try to decrypt
-them. This usually happens when an API server is configured with the same encryption key.
+them. A client that attempts this is usually an API server configured with the same encryption key.
 """
 
 from collections.abc import Callable, Iterable, Sequence

@@ -77,8 +77,8 @@ class Engine:
         self.size = 0
         self.hub = WatchHub(state)
         self.before_compaction: Callable[[int], None] = lambda _: None
-        """A callback that receives the revision of each compaction before it is applied, so that the server can first
-        read any pending range results and watch events below that revision.
+        """A callback that is called with the revision of each compaction before the compaction is applied. The server
+        uses it to read any pending range results and watch events below that revision first.
         """
         self.tokens = tokens or NoTokens()
         self.passwords = passwords
@@ -250,8 +250,8 @@ class Engine:
     # Leases.
 
     def keep_alive(self, lease: LeaseId, identity: Login = NOBODY, delay: float = 0.0) -> int:
-        """Renew a lease and return its TTL, or 0 if it has expired. Raises `Refused` if the caller is not authorised.
-        Call `take_raised` afterwards.
+        """Renew a lease and return its TTL, or 0 if the lease has expired or does not exist. Raises `Refused` if the
+        caller is not authorised. Call `take_raised` afterwards.
 
         `delay` is the number of seconds that the request may have been queued. The renewal succeeds if the lease was
         still valid that long ago.

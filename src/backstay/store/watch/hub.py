@@ -54,8 +54,8 @@ class WatchHub:
         self._future: dict[Watcher, None] = {}
         """Watchers whose start revision has not been reached yet."""
         self._resting: dict[Watcher, object] = {}
-        """Up-to-date watchers that requested stored (still encrypted) values, each mapped to the keyring that was in
-        use when it caught up.
+        """The up-to-date watchers that requested stored (still encrypted) values. Each is mapped to the keyring that
+        was in use when the watcher caught up.
         """
         self._count = 0
         """The sequence number of the latest event, used to find watchers that have not received an event since the last
@@ -140,10 +140,10 @@ class WatchHub:
         self._behind[watcher] = None
 
     def progress(self, stream: WatchStream) -> Revision | None:
-        """Return the current revision if every watcher on the stream has received all events up to it. Return None if
-        any watcher is behind or the stream has no watchers.
+        """Return the current revision if every watcher on the stream has received all events up to it.
 
-        The caller must send all events from `collect` before the progress response.
+        Return None if the stream has no watchers, or if any watcher is behind, has ended or starts at a future
+        revision. The caller must send all events from `collect` before the progress response.
         """
         if not stream.watchers or not all(map(self._is_caught_up, stream.watchers.values())):
             return None
@@ -152,8 +152,8 @@ class WatchHub:
     def publish_put(self, item: KeyValue, before: KeyValue | None) -> None:
         """Publish a revision that consists of a single put. `before` is the key's previous record.
 
-        The events are built later, together with the events for subsequent puts, because the server collects them while
-        the WAL is being synced.
+        The events are built later, together with those of subsequent puts, when the server collects them during the WAL
+        fsync.
         """
         if self._future:
             self._prepare_puts()

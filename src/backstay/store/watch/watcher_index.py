@@ -122,6 +122,8 @@ class WatcherIndex:
 
 
 def is_prefix(within: KeyRange) -> bool:
-    """Check whether the range is a prefix range, containing exactly the keys that start with `start`."""
+    """Check whether the range is a prefix range, containing exactly the keys that start with `start`. Prefixes that are
+    empty or end in 0xFF are not recognised.
+    """
     start, end = within
     return bool(start) and end is not None and start[-1] < 0xFF and end == start[:-1] + bytes((start[-1] + 1,))

@@ -1,4 +1,4 @@
-"""Makes every process of the installed backstay use the simulated clock, including changes made while the process is running."""
+"""Makes every process of the installed backstay use the simulated clock. Running processes also see the clock jump."""
 
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

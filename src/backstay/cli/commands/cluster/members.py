@@ -1,4 +1,6 @@
-"""`backstay cluster status`, `kill`, `empty` and `down`: inspect, simulate failures in, and stop a local etcd cluster."""
+"""`backstay cluster status`, `kill`, `empty` and `down`: inspect a local etcd cluster, simulate member failures, and
+stop the cluster.
+"""
 
 from pathlib import Path
 

@@ -94,8 +94,9 @@ def _checked(path: Path, call: Call) -> Reading:
 
 
 def _wrong_references(path: Path, configuration: Configuration, call: Call) -> Iterator[Mistake]:
-    """Yield an error for each file reference in `alert` that cannot be resolved, and warn about secrets that other
-    users can read.
+    """Yield an error for each file reference in `alert` that cannot be resolved. A file that the current user may not
+    read, or that exists only in the pods, is reported as unchecked instead. Also warn if other users can read a secret
+    in the configuration file.
     """
     if any(map(is_secret, configuration.receivers)) and path.stat().st_mode & (stat.S_IRGRP | stat.S_IROTH):
         deploy = suggest(OWN, "sudo backstay deploy systemd --start")
@@ -167,8 +168,8 @@ def _wrong_codes(path: Path, configuration: Configuration) -> Iterator[Mistake]:
 
 
 def _test_alert(configuration: Configuration, call: Call) -> ExitStatus:
-    """Send a test alert to each receiver, including the environment variables saved for the systemd units. Raise
-    `Usage` if no receiver is configured.
+    """Send a test alert to each receiver. The environment variables saved for the systemd units are loaded first,
+    because they may define receivers or their credentials. Raise `Usage` if no receiver is configured.
     """
     access = Access.from_arguments((), call.environment).of(configuration)
     access = access.for_recovery(access.root)

@@ -2,9 +2,10 @@
 needed.
 
 Command names, flags, output, exit statuses and the use of stdout and stderr match etcdctl 3.7, so scripts can replace
-`etcdctl` with `backstay ctl`. It adds `--dry-run` for commands that make changes, `-w yaml`, and an explanation where
-etcdctl only reports an exceeded deadline. `command_table.py` lists the commands, and `decorator.py` contains their
-shared code.
+`etcdctl` with `backstay ctl`. In addition, backstay supports `-w yaml` and, for commands that make changes,
+`--dry-run`. It also explains the cause of a timeout, where etcdctl only reports an exceeded deadline.
+
+`command_table.py` lists the commands, and `decorator.py` contains their shared code.
 """
 
 __all__: list[str] = []

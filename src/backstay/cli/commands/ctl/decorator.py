@@ -128,8 +128,9 @@ class Ctl:
             ]
 
     def save_history(self, client: Client, revision: int, *, allow_unsaved: bool) -> None:
-        """Archive any changes that have not been saved yet, before a compaction at `revision`. Raise
-        `CompactionRefused` if they cannot be saved.
+        """Save any changes that are not yet in the change archive, because a compaction at `revision` would discard
+        them. Raise `CompactionRefused` if they cannot be saved, unless `allow_unsaved` is set. This step is skipped in
+        a dry run.
         """
         if not self.dry_run:
             override = ALLOWED_BY_OPTION if allow_unsaved else ""
@@ -201,8 +202,8 @@ class Ctl:
 
 
 def print_line(text: str, *, err: bool = False) -> None:
-    """Print `text` unless it is empty. Text for stderr is escaped, while on stdout surrogates are converted back to
-    their original bytes.
+    """Print `text` unless it is empty. Text for stderr is escaped. For stdout, surrogate escapes are converted back to
+    the original bytes.
     """
     if text:
         click.echo(golang.bytes_of(escape(text) if err else text), err=err)

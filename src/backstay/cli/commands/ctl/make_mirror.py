@@ -109,8 +109,8 @@ def _run(mirror: Mirror, since: Revision) -> None:
 
 @contextmanager
 def _destination(address: str, given: dict[str, str]) -> Iterator[Client]:
-    """Yield a client for the destination cluster. Connection environment variables are ignored because they apply only
-    to the source.
+    """Yield a client for the destination cluster. Connection settings in environment variables are ignored, because
+    they apply only to the source cluster.
     """
     flags = {name.removeprefix("dest_"): (value,) for name, value in given.items() if value}
     with Client(reach(ask_password(resolve({**flags, "endpoints": (address,)}, {}))).options) as client:

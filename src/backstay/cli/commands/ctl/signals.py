@@ -1,4 +1,4 @@
-"""Signal handling for long-running `ctl` commands, so that SIGTERM releases a lock as Ctrl-C does and Ctrl-C always
+"""Signal handling for long-running `ctl` commands. SIGTERM releases a lock in the same way as Ctrl-C, and Ctrl-C always
 stops a watch.
 """
 

@@ -194,8 +194,8 @@ class ProgramFailure(NamedTuple):
 
 
 def run_program(program: tuple[str, ...], variables: dict[str, str]) -> ProgramFailure | None:
-    """Run a command with additional environment variables, and return the failure or None on success. As in etcdctl, an
-    interruption leaves the command running.
+    """Run a command with additional environment variables. Return None if it succeeds, or the failure otherwise. As in
+    etcdctl, the command keeps running if backstay is interrupted.
     """
     try:
         child = subprocess.Popen(program, env={**os.environ, **variables})

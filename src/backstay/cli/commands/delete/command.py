@@ -70,7 +70,9 @@ def command(call: RepositoryCall, *, backups: tuple[str, ...], cluster: str) -> 
 
 
 def _choose(copies: AllCopies, words: Sequence[str], now: datetime) -> list[Backup]:
-    """Return the backups selected by `words`, oldest first. Raise `PointNotFound` unless each word matches exactly one backup."""
+    """Return the backups selected by `words`, oldest first, omitting any that have already been deleted. Raise
+    `PointNotFound` unless each word matches exactly one backup, or `Usage` if the backups belong to several clusters.
+    """
     ids = {_only_match(copies, word, now).first.id for word in words}
     chosen = [backup for backup in copies.backups if any(map(backup.has_id, ids))]
     if len({backup.first.cluster for backup in chosen}) > 1:

@@ -13,8 +13,10 @@ _FILE_MODE = 0o644
 
 
 def deliver(documents: Mapping[str, str], directory: Path | None, separator: str) -> str:
-    """Write the documents to `directory` and return their paths as text, or return the joined documents if `directory`
-    is None. Raise `TargetExists` before writing anything if a file already exists.
+    """Write the documents to `directory` and return the file paths as text. If `directory` is None, return the joined
+    documents instead.
+
+    If any of the files already exists, raise `TargetExists` before writing anything.
     """
     if directory is None:
         return separator.join(text.removesuffix("\n") for text in documents.values())

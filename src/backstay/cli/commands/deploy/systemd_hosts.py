@@ -85,13 +85,15 @@ def _setup(target: Target, metrics_dir: str | None, environment: Mapping[str, st
     )
     if not installed_options(target.cluster, host_root(environment) / UNITS).config:
         return setup
-    # This host takes backups itself, so its saved credentials are up to date and are applied to the other hosts.
+    # This host takes backups itself, so its saved credentials are up to date. Apply them to the other hosts.
     own = {name: text for name, text in saved.items() if OWN_VARIABLE in name}
     return replace(setup, variables={**own, **environment})
 
 
 def _referenced_receivers(settings: Sequence[str]) -> dict[str, str]:
-    """Read the files that `alert` refers to. If a file does not exist on this machine, each target host must have its own."""
+    """Read the files that the `alert` setting refers to. If a file does not exist on this machine, it must already
+    exist on each target host.
+    """
     values = referenced_values(settings)
     for file in filter(None, map(referenced_file, settings)):
         text = read_with_sudo(file)

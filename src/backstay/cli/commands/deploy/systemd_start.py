@@ -68,9 +68,9 @@ class _Result:
 def converge(
     call: Call, rollouts: Sequence[Rollout], keys: GivenKeys, progress: Progress, *, is_directory: bool
 ) -> ExitStatus:
-    """Plan, test and apply the rollouts, and return the exit status.
+    """Plan, test and apply the rollouts, and return the exit status. A dry run only prints the plans.
 
-    All rollouts are planned and tested before any changes are made. Errors raised by `Rollout` are propagated.
+    All rollouts are planned and tested before the first one is applied. Errors raised by `Rollout` are propagated.
     """
     try:
         plans = [rollout.plan() for rollout in rollouts]
@@ -93,10 +93,10 @@ def converge(
 
 
 def read_with_sudo(file: Path) -> str | None:
-    """Read a file with sudo if the current user cannot read it, as is the case for files created by
-    `sudo backstay config init`.
+    """Read a file with sudo if the current user cannot read it directly. Files created by `sudo backstay config init`
+    require this.
 
-    Return None if the file is missing or directly readable, or if sudo fails.
+    Return None if the file is missing, if it is readable without sudo, or if sudo fails.
     """
     if not os.path.exists(file) or os.access(file, os.R_OK):
         return None

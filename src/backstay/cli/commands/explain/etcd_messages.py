@@ -18,7 +18,7 @@ from backstay.text.phrases import contains_phrase, normalized
 
 
 class Message(NamedTuple):
-    """A known error message and its explanation. `says` lists the phrases to match, without quotes; `...` in a phrase
+    """A known error message and its explanation. The phrases to match are written without quotes, and `...` in a phrase
     matches any text.
     """
 
@@ -260,7 +260,8 @@ def find_message(text: str) -> Message | None:
         kind = HEAVY_REQUESTS
         return Message((), kind.meaning, "sudo backstay doctor", kind.remedy, stalls.heavy_requests.cause)
     rows = sorted(signatures.ALL, key=lambda row: not row.is_general)
-    # `permission denied` usually refers to the user's permissions rather than etcd's.
+    # A pasted `permission denied` usually refers to the user's permissions rather than etcd's, so match that signature
+    # last.
     sure = (row for row in rows if row.proves is not CLOSED_TO_ETCD)
     known = [
         *(_message(row) for row in sure if not row.beside or contains_phrase(row.beside, pasted)),
@@ -278,7 +279,9 @@ def _message(row: Signature) -> Message:
 
 
 def _is_cut(words: str, message: str) -> bool:
-    """Check whether `message` ends with a prefix of `words` or starts with a suffix of `words`."""
+    """Check whether `message` contains a truncated form of the phrase `words`: it either ends with the start of the
+    phrase or starts with the end of the phrase. The overlap must be long enough to be distinctive.
+    """
     first, last = words.split(" ... ")[0], words.split(" ... ")[-1]
     begins = (first[:length] for length in range(_LEAST_CELLS, len(first)))
     ends = (last[-length:] for length in range(_LEAST_CELLS, len(last)))

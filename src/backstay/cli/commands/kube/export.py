@@ -174,8 +174,8 @@ def command(
 
 
 def _report_omitted(export: Export, reporting: Reporting, *, names_all: bool) -> None:
-    """Report the objects that were not exported. Unless `names_all` is set, objects that Kubernetes recreates
-    automatically are counted rather than listed.
+    """Report the objects that were not exported. Unless `names_all` is set, most objects that Kubernetes recreates
+    automatically are counted rather than listed by name.
     """
     for why, number in export.left.most_common():
         names = export.names[why] if names_all or not why.comes_back or why in (Left.OVER, Left.DATA) else []
@@ -232,7 +232,7 @@ def _plan(export: Iterator[Ready]) -> None:
 
 
 class _Advice:
-    """Collects hints on how to apply the exported objects as they are written."""
+    """Inspects objects as they are exported and collects hints on how to apply them."""
 
     def __init__(self) -> None:
         self.count = 0

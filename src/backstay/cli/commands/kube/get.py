@@ -215,8 +215,8 @@ class _Reading:
                 return
 
     def _there(self, request: ObjectRequest) -> Iterator[KubernetesObject]:
-        """Yield the objects that match a request. If several objects were requested, a missing one is recorded instead
-        of raising an error, so that the others are still shown.
+        """Yield the objects that match a request. If the user requested several objects and one is missing, record the
+        error instead of raising it so that the others are still shown.
         """
         try:
             yield from self._question.found(request, self._objects)

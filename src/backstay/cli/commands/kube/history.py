@@ -109,7 +109,9 @@ class _Read(NamedTuple):
 
 
 def _way_back(call: Call, read: _Read) -> str:
-    """Return a hint with the command that restores a deleted object or reverts the last change to its content."""
+    """Return a hint that shows how to restore a deleted object or revert the last change to its content. Return an
+    empty string if there is no version to restore.
+    """
     if (found := version_to_restore(read.versions)) is None or found.revision not in read.states:
         return ""
     name = name_of(found.object.identity)

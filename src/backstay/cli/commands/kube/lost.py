@@ -212,8 +212,10 @@ def lost(
 
 
 def _present_source(call: Call, kube: KubeSettings, first: str) -> str:
-    """Return the source that represents the current cluster. This is `live`, unless etcd is unreadable from this host
-    and the user did not request it explicitly, in which case it is the repository of `first`.
+    """Return the source that represents the current cluster, which is normally `live`.
+
+    If this host cannot read etcd and `first` is a repository, use that repository instead. This fallback does not apply
+    if the user specified --to or --endpoints.
     """
     found = find_repository(first, kube.sources.access)
     context = click.get_current_context()

@@ -78,7 +78,7 @@ class Output:
 
 
 def printing_options(function: CommandBody) -> CommandBody:
-    """Add -o and the table options to a command, which receives them as its `output` argument. `kube_options` must be
+    """Add -o and the table options to a command, which receives them as its `output` argument. `@kube_options` must be
     placed above this decorator.
     """
     parameters = [

@@ -107,8 +107,8 @@ def text_of(
 ) -> Iterable[str]:
     """Render objects in any format other than a table, sorted by `listing`. Trailing newlines match kubectl's output.
 
-    Objects are streamed rather than kept in memory, unless a JSONPath template needs the whole list. Raise `Usage` if
-    the template is invalid.
+    Objects are streamed rather than kept in memory, unless a JSONPath template needs the whole list. If the template is
+    invalid, iterating over the result raises `Usage`.
     """
     if form.name == "name":
         return listing.texts((obj.json, one_line(f"{_kind(obj)}/{obj.identity.name}") + "\n") for obj in every)

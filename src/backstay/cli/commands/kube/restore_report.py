@@ -112,7 +112,7 @@ def _kept_objects(plan: Plan) -> Iterator[str]:
 
 
 def _has_fallback(step: Step) -> bool:
-    """Check whether the restore will create an expected object itself if its controller does not."""
+    """Check whether the restore will create the object itself if its controller does not recreate it."""
     return step.creator is Creator.CONTROLLER and not step.is_spared
 
 
@@ -279,8 +279,8 @@ def needs_second_command(plan: Plan) -> bool:
 
 
 def result_text(plan: Plan) -> str:
-    """Format the restore result: the number of restored objects, followed by each object that is missing, has a
-    problem, differs from the backup or refers to an old UID.
+    """Format the result of a restore. It shows the number of restored objects and then lists each object that is
+    missing, has a problem, differs from the backup or refers to an old UID.
     """
     outcomes = Counter(step.outcome for step in plan.steps if step.problem or not _is_routine(step))
     added = _added_result(plan)
@@ -501,7 +501,9 @@ def _removal_text(obstacle: Obstacle) -> str:
 
 
 def _other_volumes(plan: Plan) -> Iterator[str]:
-    """Yield lines for retained and displaced volumes, and for the original volumes of PVCs that remain bound to a new volume."""
+    """Yield the lines that describe side effects on volumes. They cover retained volumes, the volumes of replaced PVCs,
+    deleted ephemeral PVCs, and PVCs that do not contain their original data.
+    """
     if plan.retained:
         yield f"  {_named(plan.retained)}: reclaim policy set to Retain so that the data survives deletion of the PVC"
     for obstacle in plan.removed:
@@ -611,7 +613,7 @@ def _volumes(steps: Iterable[Step]) -> Iterator[str]:
 
 
 def _reservations(plan: Plan) -> Iterator[str]:
-    """Yield a line for each volume that is restored from another cluster without its PVC."""
+    """Yield a line for each volume that is restored from another cluster without the PVC that it is reserved for."""
     bound = {step.volume for step in plan.steps}
     for step in plan.of(Action.CREATE) if plan.takes_over_disks else ():
         claim = claim_named_by(step.body)

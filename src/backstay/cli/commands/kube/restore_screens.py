@@ -27,7 +27,7 @@ class Answer(Enum):
 
     ALL = auto()
     SELECTION = auto()
-    """Only the part of the plan that the command would apply with --yes."""
+    """Only the part of the plan that the same command would apply if it were run with --yes."""
     NOTHING = auto()
 
 
@@ -41,8 +41,8 @@ _THREE_CHOICES = _ALL_OR_NOTHING | dict.fromkeys(("m", "missing"), Answer.SELECT
 
 
 def ask_person(shown: Plan, named: Plan, place: str | None) -> Answer:
-    """Ask the user whether to apply the full plan (`shown`), only the explicitly selected part (`named`) or nothing.
-    `place` is the selected namespace.
+    """Ask the user whether to apply the full plan (`shown`). If the explicitly selected part (`named`) is a separate
+    plan that would change the cluster, offer it as an alternative. `place` is the selected namespace.
     """
     if shown is named or not named.changes_cluster:
         return _ask(f"{question(shown)} [y/N]:", _TWO_CHOICES, "Enter y or n.")
@@ -64,8 +64,10 @@ def _ask(text: str, answers: Mapping[str, Answer], hint: str) -> Answer:
 
 
 class Screens:
-    """The terminal output of a restore job. Used as a context manager, it lists the missing objects if the restore
-    fails because a namespace is stuck in Terminating.
+    """The terminal output of a restore job.
+
+    This class is a context manager. If the restore fails because a namespace is stuck in Terminating, it lists the
+    missing objects on exit.
     """
 
     def __init__(self, call: Call, job: RestoreJob) -> None:

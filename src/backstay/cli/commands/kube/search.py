@@ -214,7 +214,9 @@ def _objects(
     history: bool,
     reads_secrets: bool,
 ) -> Iterator[KubernetesObject]:
-    """Yield the objects to search, skipping those whose raw value cannot contain `wanted`."""
+    """Yield the objects to search. Objects whose raw value cannot contain `wanted` are skipped. With `history`,
+    versions that fail `is_unread` are skipped as well.
+    """
     is_default = bool(wanted) and may_be_default(wanted, objects)
     sieve = sieve_for(wanted, objects.release, shows_secrets=reads_secrets, is_default=is_default)
     chosen = [Choice(objects.find(type_name), namespace) for type_name in types.split(",") if type_name]

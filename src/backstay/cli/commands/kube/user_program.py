@@ -2,8 +2,8 @@
 
 On a control-plane host, shell startup files often point KUBECONFIG at the real cluster, so a user who believes they are
 browsing a backup could modify that cluster. To prevent this, the environment variables are set again after the startup
-files have run, and only known shells are used. Because tools such as direnv can still change KUBECONFIG later, the
-prompt checks it each time and shows the backup's name only if it is unchanged.
+files have run, and only known shells are used. Tools such as direnv can still change KUBECONFIG later, so the prompt
+shows the backup's name only while KUBECONFIG still points to the backup.
 """
 
 import asyncio
@@ -49,8 +49,8 @@ def with_variables(words: Sequence[str], environment: Mapping[str, str], variabl
 
 
 def is_shell(words: Sequence[str]) -> bool:
-    """Check whether a command starts an interactive shell, which reads startup files. An empty command means the user's
-    default shell.
+    """Check whether a command starts a known shell without arguments. Such a shell is interactive and reads startup
+    files. An empty command means the user's default shell.
     """
     return not words or (len(words) == 1 and Path(words[0]).name in _KNOWN_SHELLS)
 
@@ -58,8 +58,11 @@ def is_shell(words: Sequence[str]) -> bool:
 def shell(
     words: Sequence[str], environment: Mapping[str, str], variables: Mapping[str, str], context: str, private: Path
 ) -> Program:
-    """Return a `Program` for the shell in `words` or the user's default shell, with `context` in its prompt. The
-    startup files are written to the `private` directory.
+    """Return a `Program` that starts a shell with `context` in its prompt. Any startup files are written to the
+    `private` directory.
+
+    The shell is taken from `words`, or from $SHELL if `words` is empty. An unknown shell is replaced with bash or
+    /bin/sh.
     """
     path = shutil.which(words[0] if words else environment.get("SHELL", ""), path=environment.get("PATH"))
     if path is None or Path(path).name not in _KNOWN_SHELLS:
@@ -119,8 +122,10 @@ def stop_signals() -> Iterator[asyncio.Queue[signal.Signals]]:
 
 
 async def run(program: Program, caught: asyncio.Queue[signal.Signals]) -> int:
-    """Run `program` to completion, forwarding the `caught` signals that do not come from the terminal. Return its exit
-    status, or 128 plus the signal number if it was killed.
+    """Run `program` to completion and return its exit status, or 128 plus the signal number if it was killed.
+
+    The `caught` signals are forwarded to the program, except for SIGINT and SIGQUIT, which it already receives from the
+    terminal.
     """
     try:
         child = await asyncio.create_subprocess_exec(*program.words, env=program.environment)

@@ -157,7 +157,7 @@ def solved_count(progress: Progress) -> str:
 
 
 def next_step(progress: Progress, name: str) -> str:
-    """Return the command that starts the next unsolved lab, or `backstay quiz` if all labs are solved."""
+    """Return the command that starts the first unsolved lab, or `backstay quiz` if all labs are solved."""
     following = next((lab_name for lab_name in NAMES if not progress.is_solved(lab_name)), "")
     return f"{name} start {following}" if following else "backstay quiz"
 
@@ -170,8 +170,8 @@ def moment(at: float) -> str:
 
 
 def last_change(host: Path) -> str:
-    """Return a sentence naming the most recently modified file, as a reminder after a pause. Return an empty string if
-    there are no files.
+    """Return a sentence that names the most recently modified file in the lab's working directories, as a reminder
+    after a pause. Return an empty string if there are no files.
     """
     newest, found = 0.0, ""
     for part in ("etc", "opt", "notes", "backup", "cronjob"):

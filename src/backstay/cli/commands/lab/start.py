@@ -133,7 +133,9 @@ def reset(call: Call, *, name: str | None, etcd: Path | None, length: str) -> No
 
 
 def _chosen(practice: Practice, is_blind: bool) -> str:
-    """Return the name of the next unsolved lab, or of a random lab if `is_blind` is set."""
+    """Return the name of the first unsolved lab, or of the first lab if all are solved. If `is_blind` is set, choose a
+    random lab instead.
+    """
     if is_blind:
         return random.choice(NAMES)
     progress = practice.progress

@@ -301,8 +301,8 @@ def _recover_this_host(call: Call, host: LocalHost, request: RecoverRequest) -> 
 
 
 def _replace_data(conversation: Conversation, mode: NewData, source: SourceRequest, found: EtcdHost) -> int:
-    """Join an existing cluster or create a new one. If the Kubernetes distribution has its own procedure for this,
-    print the steps instead.
+    """Join an existing cluster or create a new one. If the Kubernetes distribution has its own procedure, print its
+    steps instead, unless backstay can perform them (see `carries_out`).
     """
     call, here, join = conversation.call, conversation.here, mode.join
     if join and source.text and not is_new(found):

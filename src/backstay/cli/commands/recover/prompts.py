@@ -54,9 +54,7 @@ from backstay.text.typed_json import from_json
 
 @dataclass(frozen=True, slots=True)
 class Conversation:
-    """Guides the user through each kind of recovery: shows the plan, asks for confirmation, applies the plan and prints
-    the report.
-    """
+    """The interactive flow of a recovery: show the plan, ask for confirmation, apply the plan and print the report."""
 
     call: Call
     here: RecoveryHost
@@ -167,7 +165,9 @@ class Conversation:
         return True
 
     def stand_by(self, leaving: str = "", founder: str = "", answers: Answers = NO_ANSWERS) -> None:
-        """Stop the control plane of this host until `founder` has recovered the cluster, or remove the member `leaving`."""
+        """Stop the control plane on this host until the member `founder` has recovered the cluster. If `leaving` is
+        set, remove that member instead.
+        """
         plan, facts = plan_stop(self.here, leaving, founder, answers)
         if isinstance(plan, LeavePlan):
             if show_plan(self.call, self.progress, plan, lambda: texts.leave_plan_text(plan)):
@@ -191,8 +191,10 @@ class Conversation:
     def _confirm(
         self, verb: str, name: str, guard: Callable[[str], None], unreadable: Sequence[str], *, other_sources: int = 0
     ) -> str:
-        """Ask for confirmation, either by having the user type the member `name` if one is required or with a yes/no
-        prompt. Return the name that the user provided.
+        """Ask for confirmation and return the member name that the user provided.
+
+        If `name` is set, the user must type it or pass it with --cluster-name. Unless the name was typed correctly, a
+        yes/no prompt follows.
         """
         is_asked = bool(name) and not self.cluster_name and sys.stdin.isatty()
         typed = ask_for_name(self.call, verb, name) if is_asked else self.cluster_name
@@ -266,8 +268,10 @@ def show_report(call: Call, report: object, text: Callable[[], str], problem: st
 
 
 def confirm_unreadable(call: Call, unreadable: Sequence[str], *, skip: bool) -> None:
-    """Raise `StartPrevented` unless the user interactively agrees to continue despite the `unreadable` values. --yes is
-    not sufficient, because continuing could take down a running cluster.
+    """Ask whether to continue despite the `unreadable` values, and raise `StartPrevented` unless the user agrees
+    interactively. Do nothing if there are no such values or `skip` is set.
+
+    --yes is not sufficient, because continuing could take down a running cluster.
     """
     if not unreadable or skip:
         return

@@ -1,8 +1,8 @@
-"""Formats the plans and reports of `backstay recover`.
+"""Formats the plans and reports of `backstay recover` so that they fit an 80x24 terminal.
 
-Each is designed to fit an 80x24 terminal. A plan consists of a sentence describing the problem, any warnings, and
-summary rows that are the same for every kind of recovery. `in_full` (-v) adds the steps, IDs, routine notices and
-alternative sources above the summary, so that the summary stays visible.
+A plan consists of a sentence that describes the problem, any warnings, and a summary. The summary has the same rows for
+every kind of recovery. `in_full` (-v) adds the steps, IDs, routine notices and alternative sources. They are printed
+above the summary so that the summary stays visible.
 """
 
 from collections.abc import Iterable, Sequence
@@ -157,7 +157,7 @@ def _effects(plan: RecoverPlan | JoinPlan) -> list[tuple[str, object]]:
 
 
 def unreadable_rows(unreadable: Sequence[str]) -> list[tuple[str, object]]:
-    """Return a row for each description of values that no available key can decrypt."""
+    """Return the "Unreadable" rows, which describe values that cannot be decrypted with any available key."""
     return [("Unreadable", line) for line in unreadable]
 
 
@@ -251,8 +251,8 @@ def join_plan_text(plan: JoinPlan, *, in_full: bool) -> str:
 
 
 def join_rows(kept: Sequence[str], losing: Sequence[str]) -> list[tuple[str, object]]:
-    """Return the first rows of a join plan. `kept` lists the members that keep running, and `losing` lists those whose
-    unreplicated writes may be lost.
+    """Return the first rows of a join plan. `kept` lists the members that keep running. `losing` lists the members
+    whose unreplicated writes may be lost.
     """
     lost = "none (all acknowledged writes are preserved)"
     if losing:

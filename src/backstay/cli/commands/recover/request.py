@@ -13,8 +13,8 @@ from backstay.resolve.sources import Sources
 
 
 class NewData(NamedTuple):
-    """The recovery mode for --join, --from and --at, which is also the default. If none of these options is given, the
-    cluster's health determines whether the host joins or bootstraps a cluster.
+    """The default recovery mode, which is also used for --join, --from and --at. If none of these options is given, the
+    cluster's health determines whether this host joins the cluster or creates a new one.
     """
 
     join: JoinOptions | None
@@ -175,8 +175,8 @@ def _distribution(name: str) -> Distribution:
 
 
 def _refuse_empty(given: dict[str, str | None]) -> None:
-    """Raise `Usage` if an option has an empty value. It must not be treated as omitted, because `recover` without
-    options replaces the data.
+    """Raise `Usage` if an option has an empty value. Such an option must not be treated as omitted, because `recover`
+    without options replaces the data.
     """
     if empty := next((name for name, value in given.items() if value == ""), ""):
         raise errors.Usage(

@@ -201,7 +201,8 @@ def command(
     call.show(data, lambda: _with_companions(text(), beside, call.reporting))
     chosen = choice.chosen
     is_doubtful = bool(opened.unchecked or chosen.elsewhere) or (copies is not None and copies.is_doubtful)
-    # Unreadable archived changes do not affect a restore of only the control-plane files, which are not archived.
+    # The change archive does not contain control-plane files, so unreadable changes do not matter if only these files
+    # are restored.
     if chosen.unread and (target or only_plan or state.doubt):
         report_unread(chosen, call.reporting)
         is_doubtful = True
@@ -331,8 +332,8 @@ def as_data(restored: RestoredPoint, state: State) -> dict[str, Plain]:
 
 
 def as_text(restored: RestoredPoint, state: State, *, in_full: bool) -> str:
-    """Format the restore result as a one-sentence summary with notes on using the data. `in_full` adds the verification
-    details and all changes made to the data.
+    """Format the restore result as a one-sentence summary, followed by notes on using the restored data. `in_full` adds
+    the verification details and all changes made to the data.
     """
     plan, directory_plan = restored.plan, restored.directory_plan
     origin = f" in {name}" if (name := implied_repository()) else ""
@@ -411,8 +412,8 @@ def _next_with_file(plan: PointPlan) -> str:
 
 
 def _announce(target: Path, options: DataDirOptions | None, reporting: Reporting) -> None:
-    """Report the restore target. If a file name has no extension or ends in `.etcd`, add a hint, because the user may
-    have meant a data directory.
+    """Log the restore target. If the target is a file whose name has no extension or ends in `.etcd`, print a hint
+    instead, because the user may have meant a data directory.
     """
     sentence = f"restoring to {target}, {_kind(options)}"
     if options is None and target.suffix in ("", ".etcd"):

@@ -1,5 +1,5 @@
-"""The `backstay restore --plan` output: the bytes to read and write, the estimated duration, the Kubernetes objects in
-the backup and what an etcd backup does not include.
+"""The output of `backstay restore --plan`. It shows how much data would be read and written, the estimated duration,
+the Kubernetes objects in the backup, and what an etcd backup does not include.
 """
 
 import os

@@ -77,8 +77,8 @@ def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str
 
 
 def _require_one_policy(plan: Plan, configured: ConfiguredPolicy, now: datetime) -> None:
-    """Raise `RetentionRefused` if the plan would mark backups that the policy in backstay.toml retains, because they
-    would never be pruned.
+    """Raise `RetentionRefused` if the plan would mark backups for deletion that the policy in backstay.toml retains.
+    `retention sweep` would never delete such backups.
     """
     own = (point for point in plan.decision.points if point.cluster == configured.cluster.name)
     reasons = decide(own, now, configured.policy).reasons

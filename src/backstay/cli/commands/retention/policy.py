@@ -1,9 +1,11 @@
 """Builds the retention policy from command-line options or backstay.toml, and computes the resulting plan.
 
-The `@policy_options` decorator adds --keep, --all-within, --minimum-points, --zone, --allow and --requires-copy, and
-passes them to the command as a `RetentionOptions`. Its `plan` method returns the plan and the source of the policy.
+The `@policy_options` decorator adds --keep, --all-within, --minimum-points, --zone, --allow, --requires-copy and
+--cluster. The command receives them as a `RetentionOptions`, whose `plan` method returns the plan and the source of the
+policy.
 
-If backstay.toml lists REPO by name or location, the policy comes from its cluster's tier unless --keep is given.
+If backstay.toml lists REPO by name or location, the cluster's configured policy (its tier) is used unless --keep is
+given.
 """
 
 import re
@@ -106,8 +108,8 @@ class RetentionOptions:
         access: Access,
         reporting: Reporting,
     ) -> Collection[str] | None:
-        """Return the IDs of the backups that may be deleted because another repository contains them, or None if no
-        second repository is required.
+        """Return the IDs of the backups that also exist in the required second repository and may therefore be deleted.
+        Return None if no second repository is required.
         """
         if self.requires_copy:
             with opened_repository(self.requires_copy, access, reporting) as other:

@@ -69,8 +69,8 @@ def undelete_backups(call: RepositoryCall, *, points: tuple[str, ...], everythin
 
 
 def _choose(copies: AllCopies, words: Sequence[str], now: datetime) -> list[Backup]:
-    """Return the backups specified in `words` that are marked for deletion, or all marked backups if `words` is empty.
-    Raise `PointNotExpired` if a specified backup is not marked.
+    """Return the backups specified in `words`, or all backups if `words` is empty. Only copies that are marked for
+    deletion are included. Raise `PointNotExpired` if a specified backup has no such copy.
     """
     backups = copies.backups
     recallable = copies.run(lambda place: place.recallable())

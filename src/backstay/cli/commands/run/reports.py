@@ -1,5 +1,5 @@
-"""Formats the plans and results of `backstay run` for backup agents and maintenance hosts, as text and as structured
-data with stable field names.
+"""Formats the plans and results of `backstay run` for backup agents and maintenance hosts. Each is available as text
+and as structured data with stable field names.
 """
 
 from collections.abc import Mapping, Sequence
@@ -40,7 +40,9 @@ def show_plan(call: Call, plan: AgentPlan | Mapping[str, bool]) -> None:
 
 
 def show_result(call: Call, result: RunResult) -> None:
-    """Print the result of a scheduled run. With --quiet, only failures are printed, because cron sends any output by email."""
+    """Print the result of a scheduled run. With --quiet, text output is limited to failures, because cron sends any
+    output by email.
+    """
     report, has_failed = result.report, result.status is not ExitStatus.OK
     if call.reporting.quiet and call.output is Format.TABLE and not (result.has_worked and has_failed):
         return
@@ -192,7 +194,9 @@ def _problem_plain(problem: errors.BackstayError) -> dict[str, Plain]:
 
 
 def _own_warnings(outcome: CopyOutcome) -> list[Finding]:
-    """Return a repository's warnings, excluding events, which are printed once for all repositories."""
+    """Return the warnings and errors for one repository. Events such as data loss are excluded because they are printed
+    once for all repositories.
+    """
     found = one_per_event(list(dict.fromkeys(outcome.findings)))
     return [one for one in found if isinstance(one, Finding) and one.severity > Severity.NOTE]
 
@@ -215,8 +219,8 @@ def _needs_attention(outcome: CopyOutcome) -> bool:
 
 
 def agent_text(report: AgentReport, restored: RestoredPoint | None = None, *, every_repository: bool) -> str:
-    """Format a backup agent's report as a summary line followed by the repositories that need attention, or by all of
-    them if `every_repository` is set.
+    """Format a backup agent's report as a summary line, followed by the repositories that need attention. With
+    `every_repository`, all repositories are listed.
 
     `restored` is the result of the restore test in `run --test`.
     """

@@ -117,6 +117,8 @@ LimitCORE=0
 
 
 def systemd_unit(program: Sequence[str], arguments: Sequence[str], directory: Path, *, has_keys: bool = False) -> str:
-    """Return a systemd unit that runs `program` with `arguments` in `directory`. Both paths must be absolute."""
+    """Return a systemd unit that runs `program` with `arguments` in `directory`. The paths of the program and the
+    directory must be absolute.
+    """
     command = " \\\n    ".join(quoted(word) for word in (*program, *arguments))
     return _UNIT.format(command=command, keys=_KEYS if has_keys else "", directory=str(directory).replace("%", "%%"))

@@ -23,14 +23,14 @@ from backstay.server import sd_notify
 from backstay.telemetry.log import fields
 
 SWITCH_SECONDS = 0.0005
-"""The interpreter's thread switch interval, which bounds how long the database thread waits for another Python thread.
-The default of 5 ms would add latency to every request.
+"""The interpreter's thread switch interval, which limits how long the database thread waits for another Python thread.
+Python's default of 5 ms would add latency to every request.
 """
 
 
 def prepare_process() -> None:
-    """Tune the process for serving: shorten the thread switch interval, retain some freed memory for reuse, and raise
-    the open file limit, because each connection needs three file descriptors.
+    """Tune the process for serving. This shortens the thread switch interval and retains some freed memory for reuse.
+    It also raises the open file limit, because each connection needs three file descriptors.
     """
     sys.setswitchinterval(SWITCH_SECONDS)
     keep_small_blocks(SERVER_KEPT_BYTES)

@@ -161,8 +161,8 @@ def command(
             state_directory=access.state_directory,
             max_key_loss=limit or configured_key_loss(reached.options.endpoints, environment),
         )
-        # Do not stage an encrypted backup on the destination disk, because the staged snapshot is plaintext and its
-        # blocks remain on disk after deletion.
+        # Do not stage the snapshot on the destination disk if the backup will be encrypted. The staged file is
+        # plaintext, and its blocks would remain on that disk after deletion.
         parent = local[0] if local and sealing.recipients is None else access.scratch()
 
         def rotate_from(sender: Endpoint | None) -> Rotation:
@@ -261,8 +261,8 @@ def _plan_line(destination: Destination, cleanup: Cleanup) -> str:
 
 
 def _strangers(cleanup: Cleanup) -> list[str]:
-    """Return a line reporting the old backups that were kept because they may belong to another cluster, or an empty
-    list if there are none.
+    """Return a line about old backups that were kept because they may belong to another cluster. Return an empty list
+    if there are none.
     """
     names = [
         name for name, why in cleanup.decision.why.items() if why in (Reason.ANOTHER_CLUSTER, Reason.CLUSTER_UNKNOWN)
@@ -290,8 +290,8 @@ def _open(location: str, access: Access, stack: ExitStack) -> Destination | Arri
 def _kept_for(text: str, reporting: Reporting) -> timedelta:
     """Parse the --keep retention period.
 
-    `1m` could mean a minute or a month, and `0` means "no limit" in many tools. For these ambiguous values, print a
-    warning and keep all old backups.
+    Two kinds of value are ambiguous: `1m` could mean a minute or a month, and `0` means "no limit" in many tools. For
+    these values, print a warning and keep all old backups. `0` is accepted if --keep-last is also specified.
     """
     if re.fullmatch(r"\d+m", text, re.ASCII):
         reporting.warn(

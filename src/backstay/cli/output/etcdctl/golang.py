@@ -82,8 +82,8 @@ def truth(value: bool) -> str:
 
 
 def integer(text: str, base: int = 10) -> int:
-    """Parse a signed 64-bit integer like `strconv.ParseInt`; flags use base 0. Raise `ValueError` with Go's error
-    message if the text is invalid.
+    """Parse a signed 64-bit integer like `strconv.ParseInt`. Use base 0 for command-line flags, as Go does. Raise
+    `ValueError` with Go's error message if the text is invalid.
     """
     return _number("ParseInt", text, base, -(1 << 63), (1 << 63) - 1, sign="[+-]?")
 

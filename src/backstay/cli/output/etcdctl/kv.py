@@ -69,7 +69,7 @@ def watch_answer(response: rpc.WatchResponse, *, is_hex: bool) -> Printable:
 
 
 def transaction_json(response: rpc.TxnResponse) -> dict[str, Any]:
-    """Convert a transaction response to JSON data, wrapping each result in `Response` as etcdctl 3.7 does for
+    """Convert a transaction response to JSON data. Each result is wrapped in `Response`, as etcdctl 3.7 does for
     compatibility with older scripts.
     """
     plain: dict[str, Any] = {}

@@ -1,7 +1,7 @@
 """Defines `Printable`, an etcd response with its output formats, and helpers for lines common to many responses.
 
-A format's function is None if etcdctl does not support that format for the response, in which case it prints an error
-and exits with status 4.
+A rendering function is None if etcdctl does not support that format for the response. Requesting such a format causes
+an error with exit status 4.
 """
 
 from collections.abc import Callable
@@ -91,7 +91,7 @@ def key_value_lines(item: kv.KeyValue, *, is_hex: bool, prefix: str = "") -> lis
 
 
 def key_value_text(item: kv.KeyValue, *, is_hex: bool, value_only: bool = False) -> list[str]:
-    """Return the key and value as separate lines for the `simple` format."""
+    """Return the key and value as separate lines for the `simple` format. With `value_only`, return only the value."""
     written = [_in_hex(data) if is_hex else text_of(data) for data in (item.key, item.value)]
     return written[1:] if value_only else written
 

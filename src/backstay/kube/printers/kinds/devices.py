@@ -218,7 +218,9 @@ def _active_responder(item: JsonObject) -> tuple[JsonObject | None, int, int]:
 
 
 def _responder(item: JsonObject) -> tuple[str, JsonObject | None]:
-    """Return the state of the active eviction responder and its entry in `status.responders`."""
+    """Return the state of the active eviction responder and its entry in `status.responders`. If no responder is
+    active, the last finished responder is used.
+    """
     active, _, _ = _active_responder(item)
     if active is None:
         return "", None

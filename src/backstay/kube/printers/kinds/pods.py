@@ -40,7 +40,7 @@ class PodState(NamedTuple):
     word: str
     restarts: int
     last_restart: str
-    """The time at which a container terminated before the most recent restart, or an empty string if no container has
+    """The time at which the most recently restarted container last terminated, or an empty string if no container has
     restarted.
     """
 

@@ -81,8 +81,8 @@ _TABLES: dict[str, Columns] = {
 }
 
 
-# The columns that older API servers use, each with the first release known to have the new columns. Only 1.30, 1.34 and
-# 1.37 were compared, so a change may have occurred in an earlier release.
+# The columns that older API servers use. Each entry includes the first release that is known to have the new columns.
+# Only 1.30, 1.34 and 1.37 were compared, so a change may have occurred in an earlier release.
 _OLDER: dict[str, tuple[Release, Columns]] = {
     "customresourcedefinitions.apiextensions.k8s.io": (Release(1, 37), WITHOUT_TABLE),
     "ingressclasses.networking.k8s.io": (Release(1, 37), (NAME, *networking.INGRESS_CLASS[1:])),
@@ -93,7 +93,7 @@ _OLDER: dict[str, tuple[Release, Columns]] = {
     "storageversionmigrations.storagemigration.k8s.io": (Release(1, 37), cluster.MIGRATION_WITHOUT_STATUS),
 }
 _ONE_DEFAULT = Release(1, 37)
-"""The first Kubernetes release that marks only one StorageClass as the default in its table."""
+"""The first Kubernetes release that is known to mark only one StorageClass as the default in its table."""
 
 
 def columns_of(

@@ -1,4 +1,4 @@
-"""Lab 4, `certificates`: a cluster has expired certificates one year and three days after `kubeadm init`."""
+"""Lab 4, `certificates`: one year and three days after `kubeadm init`, two of the cluster's certificates have expired."""
 
 from backstay.lab.definition import Lab, Words
 from backstay.lab.labs.certificates import judge, state

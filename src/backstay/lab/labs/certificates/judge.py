@@ -38,8 +38,8 @@ def old_authority(scene: Scene) -> str:
 
 @once
 def why_invalid(scene: Scene) -> str:
-    """Return a diagnosis if a certificate expires within 30 days, does not match its private key or was issued by a
-    different CA. Returns an empty string if the certificates are valid.
+    """Check the two certificates that had expired. Returns a diagnosis if either of them expires within 30 days, does
+    not match its private key or was not issued by the original CA. Otherwise, returns an empty string.
     """
     if problem := old_authority(scene):
         return problem

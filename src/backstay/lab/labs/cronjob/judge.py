@@ -34,7 +34,9 @@ def answer(scene: Scene, word: str) -> str:
 
 @once
 def why_not_saved(scene: Scene) -> str:
-    """Return the reason why the job has not saved a complete backup of today's data, or an empty string if it has."""
+    """Check that the job has saved a complete backup of today's data, and that the backup's status file is valid if
+    there is one. Returns a diagnosis, or an empty string if the check passes.
+    """
     newest = sorted(file_status.glob(scene.path("backup"), "*.db"), key=lambda path: path.stat().st_mtime, reverse=True)
     for path in newest:
         if value_in(path, MARKER) is not None and not problem_of(path):

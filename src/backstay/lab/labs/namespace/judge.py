@@ -65,8 +65,10 @@ def is_back(scene: Scene) -> str:
 
 
 def _is_missing_or_edited(change: ObjectChange) -> bool:
-    """Check whether an object is missing or has different user-specified fields. Other differences are ignored because
-    applying an export is a valid solution, although it gives the Service a new address and the PVC a new volume.
+    """Check whether an object is missing or has different user-specified fields.
+
+    Other differences are ignored because the learner may solve the lab by applying exported YAML, which gives the
+    Service a new IP address and the PVC a new volume.
     """
     if change.change is Change.DELETED or change.before is None or change.after is None:
         return True

@@ -1,4 +1,6 @@
-"""Sets up a cluster with a deleted namespace, a backup from Monday and three objects that other users wrote after the backup."""
+"""Sets up a cluster in which a namespace has been deleted. There is a backup from Monday, and other users have written
+three objects since it was taken.
+"""
 
 import json
 

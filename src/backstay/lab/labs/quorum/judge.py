@@ -23,8 +23,8 @@ def answer(scene: Scene, word: str) -> str:
 
 @once
 def why_not_all_serve(scene: Scene) -> str:
-    """Return a diagnosis unless all three members are healthy and belong to the same cluster, in which case the result
-    is an empty string.
+    """Check that all three members are healthy and belong to the same cluster. Returns a diagnosis, or an empty string
+    if the check passes.
     """
     identities: dict[int, int] = {}
     silent = []

@@ -69,8 +69,8 @@ def visitor_is_out(scene: Scene) -> str:
 
 
 def door_was_closed(scene: Scene) -> str:
-    """Check that, since etcd was last started, the API server has not accepted requests while the intruder's
-    ClusterRoleBinding existed.
+    """Check that the API server did not accept requests while the intruder's ClusterRoleBinding existed. Only the time
+    since etcd was last started is considered.
     """
     container = scene.running("etcd")
     notes = scene.place.behind / OPEN_DOOR

@@ -1,5 +1,7 @@
-"""Sets up a wiped etcd and five backup files: two contain random bytes, one has no keys, one includes the intruder's
-ClusterRoleBinding and one is an older tape backup that is missing an order.
+"""Sets up a wiped etcd and five backup files.
+
+Two of the files contain random bytes, one has no keys and one includes the intruder's ClusterRoleBinding. The fifth is
+an older tape backup that is missing one of the sample orders.
 """
 
 import hashlib
@@ -21,7 +23,7 @@ _NAME = "etcd-backup-%Y%m%d-%H%M%S.db"
 
 
 def build(scene: Scene) -> None:
-    """Create the backup files from the previous evening, the night and the morning."""
+    """Create the backup files, which are dated from the previous evening to this morning, and delete all keys from etcd."""
     today = datetime.now().replace(hour=0, minute=0, second=0, microsecond=0)
     control_plane.set_up(scene, "before")
     tape = control_plane.take_snapshot(scene, _file(scene, "tape", today - timedelta(hours=6)))

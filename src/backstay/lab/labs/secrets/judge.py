@@ -34,8 +34,8 @@ def answer(scene: Scene, word: str) -> str:
 
 @once
 def why_not_sealed(scene: Scene) -> str:
-    """Return a diagnosis if a stored Secret is unencrypted or cannot be decrypted with the API server's keys, otherwise
-    an empty string.
+    """Check that the API server encrypts new Secrets, and that every stored Secret is encrypted and can be decrypted to
+    its original content. Returns a diagnosis, or an empty string if the check passes.
     """
     if scene.running("etcd") is None:
         return why_no_etcd(scene)

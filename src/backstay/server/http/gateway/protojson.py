@@ -33,8 +33,8 @@ _SPACE = b" \t\r\n"
 _NUMBER = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][+-]?[0-9]+)?")
 _BASE64 = re.compile(r"([A-Za-z0-9+/]*+|[A-Za-z0-9_-]*+)(={0,2})")
 _TO_URL_SAFE_BASE64 = str.maketrans("+/", "-_", "\r\n=")
-"""A translation table to URL-safe base64. `json_format` uses `urlsafe_b64decode`, which warns that a future Python
-version will discard `+` and `/`.
+"""A translation table to URL-safe base64. It is needed because `json_format` uses `urlsafe_b64decode`, which warns that
+a future Python version will discard `+` and `/`.
 """
 _FOR_WEB_PAGES = {ord(char): f"\\u{ord(char):04x}" for char in "<>&\u2028\u2029"}
 
@@ -136,8 +136,8 @@ def _integer(value: Any, field: FieldDescriptor) -> int:
 
 
 def _is_base64(text: str) -> bool:
-    """Check whether `text` is standard or URL-safe base64, with or without padding. Line breaks are ignored except that
-    they count towards the length.
+    """Check whether `text` is standard or URL-safe base64, with or without padding. Line breaks are allowed, but they
+    count towards the length that determines whether padding is expected.
     """
     found = _BASE64.fullmatch(text.replace("\r", "").replace("\n", ""))
     if found is None:
