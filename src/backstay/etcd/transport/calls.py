@@ -57,9 +57,7 @@ class Link:
     process: int = field(default_factory=os.getpid)
     lock: Mutex = field(default_factory=Mutex)
     login_lock: Mutex = field(default_factory=Mutex)
-    """A lock that serialises authentication. It is per endpoint so that a hung member does not delay authentication
-    with another.
-    """
+    """Serialises authentication. Each endpoint has its own lock so that a hung member does not delay the others."""
 
     def open[Request: Message, Response](
         self, method: Method[Request, Response], seconds: float | None, token: str, *, requires_leader: bool
