@@ -8,7 +8,7 @@ For example, three of the five S3-compatible servers tested overwrote an existin
 import os
 import random
 from collections.abc import Callable
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 from datetime import timedelta
 
@@ -182,6 +182,10 @@ def _locks(store: BlobStore, name: str, clock: Clock, offset: float, slowest: fl
     known = store.features().locks
     if known is not Answer.UNKNOWN:
         return known
+    # The first lock request may have to load a client library, which can take longer than the test lock lasts. Any
+    # error occurs again below.
+    with suppress(errors.BackstayError):
+        store.locked_until(name)
     seconds = LOCK_SECONDS + REQUESTS_UNDER_LOCK * slowest
     until = (clock.now() + timedelta(seconds=offset + seconds + 1)).replace(microsecond=0)
     try:

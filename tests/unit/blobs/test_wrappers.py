@@ -1,5 +1,6 @@
 """The small wrappers of a blob store: read-only, limited, metered; and the probe on stores that behave oddly."""
 
+import functools
 import random
 from collections.abc import Sequence
 from dataclasses import replace
@@ -101,7 +102,16 @@ def test_object_lock_is_probed_in_a_remote_bucket(seconds: float) -> None:
             clock.elapsed += seconds
             return super().stat(name)._replace(modified=self.written)
 
+        @functools.cached_property
+        def lock_client(self) -> None:
+            """Like botocore, the client for lock requests takes a long time to load on a busy machine."""
+            clock.elapsed += 60
+
+        def locked_until(self, name: str) -> datetime | None:
+            return self.lock_client
+
         def lock(self, name: str, until: datetime) -> None:
+            self.locked_until(name)
             clock.elapsed += 2 * seconds
             assert until > clock.now(), "The retain until date must be in the future!"
             self.until = until
