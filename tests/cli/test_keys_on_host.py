@@ -54,7 +54,7 @@ def test_untested_keys_cause_an_alert_after_a_day_which_only_the_test_of_a_copy_
     setup.later(minutes=20)
     (finding,) = setup.findings(CODE)
     assert finding["severity"] == "warning"
-    assert "disappeared" in finding["evidence"]
+    assert "can no longer be found" in finding["evidence"]
 
     setup.hosts.alerts.clear()
     assert setup.pipe(copy, *TEST, "-").status == 0

@@ -105,7 +105,9 @@ def test_a_claim_that_exists_on_another_disk_is_a_conflict_however_its_user_is_s
     assert restore(server, source, *words, *MOVE * moves, "-y") == 3
     said = said_by(capsys)
     assert "Nothing to restore" not in said
-    assert ("shop/data: UNKNOWN: it exists but uses a different disk" if name == "disk" else "disk -> spare") in said
+    assert (
+        "shop/data: UNKNOWN: it already exists, but its disk is not the one" if name == "disk" else "disk -> spare"
+    ) in said
 
 
 def test_a_needed_claim_on_its_old_disk_is_left_alone_whatever_else_has_changed(

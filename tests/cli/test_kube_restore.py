@@ -234,7 +234,7 @@ def test_volumes_that_were_kept_are_freed_and_others_are_called_empty(
     assert restore(server, source, "-n", "shop", "-y") == 0
     said = capsys.readouterr().err
     assert "shop/kept: recovers its original data\n" in said
-    assert "shop/lost: EMPTY: the reclaim policy has triggered the deletion" in said
+    assert "shop/lost: EMPTY: its original disk is being deleted" in said
     assert "shop/forgotten: recovers its original data through a recreated volume, if the disk still exists" in said
     freed, again = server.find("pv", "pv-kept"), server.find("pv", "pv-forgotten")
     assert freed is not None and again is not None
@@ -806,7 +806,7 @@ def test_no_operator_is_woken_while_a_secret_that_cannot_be_decoded_is_missing(
     assert restore(server, source, *words, "-y") == 3
     assert not any("/orders?" in path for _, path in server.writes)
     said = capsys.readouterr().err
-    assert "this object may own Secret shop/order-password" in said and "--exclude secrets" in said
+    assert "this object may be the owner of Secret shop/order-password" in said and "--exclude secrets" in said
     assert restore(server, source, *words, "-y", "--exclude", "secrets") == 0
     assert server.find("orders", "first", "shop")
 

@@ -258,7 +258,7 @@ def test_a_restore_names_the_deletions_before_its_state_until_they_are_back(
     story.tick()
     story.cluster.delete("pay")
     story.tick()
-    assert "does not contain the deleted namespace pay" in " ".join(
+    assert "was created after the deletion of namespace pay" in " ".join(
         story.hosts.type("restore", "--to", "a.db").err.split()
     )
     story.cluster.create("pay", 3)

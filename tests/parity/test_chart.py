@@ -282,7 +282,7 @@ def test_monitoring_is_an_option_and_has_the_projects_rules_and_board(package: P
         ({"configuration": KUBEADM.replace("production", "prod")}, 'the tier "prod" is neither built in'),
         ({"configuration": RANCHER}, "set `cluster` to one of the clusters in `configuration`: Payments_FRA, other"),
         ({"configuration": KUBEADM, "cluster": "paymants"}, "the clusters in `configuration` are: payments"),
-        ({"configuration": KUBEADM, "schedule": "0 2 * * 7"}, "write 0 for Sunday"),
+        ({"configuration": KUBEADM, "schedule": "0 2 * * 7"}, "use 0 for Sunday"),
         ({}, "set `configuration`"),
     ],
 )  # fmt: skip

@@ -478,15 +478,12 @@ def _host_findings(
         )
     seen = {(problem.copy, problem.code) for problem in problems} | {("", finding.code) for finding in own}
     for verdict in {entry.host: entry for entry in entries if entry.kind is Kind.VERDICT}.values():
-        for problem in verdict.troubles:
-            if (
-                problem.cause
-                and problem.code != ATTEMPT_FAILED.code
-                and (problem.repository, problem.cause) not in seen
-            ):
-                seen.add((problem.repository, problem.cause))
-                finding = _recorded_finding(verdict, problem.repository or cluster, problem.cause)
-                findings[finding] = Cause(problem.cause, verdict.host)
+        for recorded in verdict.troubles:
+            key = (recorded.repository, recorded.cause)
+            if recorded.cause and recorded.code != ATTEMPT_FAILED.code and key not in seen:
+                seen.add(key)
+                finding = _recorded_finding(verdict, recorded.repository or cluster, recorded.cause)
+                findings[finding] = Cause(recorded.cause, verdict.host)
     return findings
 
 

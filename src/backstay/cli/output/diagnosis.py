@@ -152,7 +152,7 @@ def link_lines(links: Sequence[LinkState], text: str) -> Iterator[str]:
     name_width = max(map(len, names), default=0)
     room = _columns()
     for name, one in zip(names, broken, strict=True):
-        line = printable(from_here(f"{_INDENT}{name:<{name_width}} {one.fact}"))
+        line = printable(from_here(f"{_INDENT}{name:<{name_width}}  {one.fact}"))
         yield line if len(line) <= room else f"{line[: room - 4]} ..."
 
 

@@ -109,7 +109,7 @@ def _unreadable(endpoint: Endpoint | None) -> errors.BackstayError:
     return errors.StreamBroken(
         "etcd cannot read its database to create the snapshot",
         where=str(endpoint),
-        why="etcd has stopped sending data even though the snapshot is incomplete; its database file may have been deleted or replaced",
+        why="etcd stopped sending data before the snapshot was complete; its database file may have been deleted or replaced",
         next_step=advice("do not restart this etcd yet; run `sudo backstay doctor` on its host"),
     )
 
