@@ -29,7 +29,8 @@ impl KeyVersions {
     /// Returns a copy of this table extended with the records from additional leaf pages of `file`.
     ///
     /// Returns `None` if the updates are not in revision order or a record has an unexpected format. Such a record
-    /// cannot be skipped, because `of` would then treat it as a key creation.
+    /// cannot simply be skipped, because a lookup (`of`) treats a record that is not in the table as the creation of a
+    /// key.
     pub fn extended(&self, file: &[u8], page_size: usize, leaves: &[u64]) -> Option<Self> {
         let mut run = Vec::new();
         for &number in leaves {

@@ -129,7 +129,8 @@ fn put_zeros(address: usize) -> bool {
 
 /// Forwards the signal to the previous handler, or restores the default action if there is none.
 fn pass_on(signal: c_int, info: *mut siginfo_t, context: *mut c_void) {
-    // Clear the previous handler before calling it to avoid infinite recursion, because it may call this handler again.
+    // The previous handler may call this handler again. Clear the saved pointer before calling it to avoid infinite
+    // recursion.
     let previous = PREVIOUS.swap(ptr::null_mut(), Ordering::AcqRel);
     // SAFETY: `previous` is either null or was filled in by `sigaction`, and its flags determine the handler's
     // signature.
@@ -137,7 +138,8 @@ fn pass_on(signal: c_int, info: *mut siginfo_t, context: *mut c_void) {
         if previous.is_null() {
             let mut default: sigaction = std::mem::zeroed();
             default.sa_sigaction = libc::SIG_DFL;
-            // The faulting instruction is retried on return and then terminates the process.
+            // Restore the default action. When this handler returns, the faulting instruction runs again, and the
+            // second fault terminates the process.
             libc::sigaction(signal, &default, ptr::null_mut());
         } else if (*previous).sa_flags & libc::SA_SIGINFO != 0 {
             type Handler = extern "C" fn(c_int, *mut siginfo_t, *mut c_void);

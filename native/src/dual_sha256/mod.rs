@@ -33,7 +33,8 @@ pub struct TwoDigests {
     hashers: Hashers,
 }
 
-/// The hash states for the two digests: one with the first pages at the start, and one with them at the end.
+/// The SHA-256 states for the two digests: one of the file as it is, and one of the file with its first pages moved to
+/// the end.
 enum Hashers {
     Together(Compress, [State; 2]),
     Contexts(Box<[Context; 2]>),
@@ -72,7 +73,9 @@ impl TwoDigests {
         }
     }
 
-    /// Returns the SHA-256 of the file, and the SHA-256 of the file with its first pages moved to the end.
+    /// Returns two SHA-256 digests. The first covers the file as it is and is appended to a restored snapshot. The
+    /// second covers the file with its first pages moved to the end, and is compared with the digest stored in the
+    /// backup.
     pub fn finish(self) -> [[u8; 32]; 2] {
         match self.hashers {
             Hashers::Together(compress, [whole, turned]) => {

@@ -107,7 +107,7 @@ fn runs_are_merged_by_the_rules() {
         wanted.retain(|main| *main <= rules.until);
         wanted.sort_unstable();
 
-        // Distribute the records so that each one appears in at least one data file.
+        // Put each record in one or two randomly chosen data files.
         let mut parts = vec![Records::new(); 1 + chance.below(4)];
         for (place, record) in &records {
             let (one, other) = (chance.below(parts.len()), chance.below(parts.len()));

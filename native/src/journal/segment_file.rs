@@ -54,8 +54,8 @@ impl SegmentFile {
         Ok(())
     }
 
-    /// Waits until the written data is on stable storage. Returns immediately if the file was opened with `waits` set
-    /// to false.
+    /// Waits until the written data is on stable storage. Returns immediately if syncing was disabled (`waits` is
+    /// false) when the file was opened.
     pub fn sync(&self) -> io::Result<()> {
         if self.waits {
             self.file.sync_data()

@@ -51,8 +51,8 @@ impl Watermark {
         self.failure.get()
     }
 
-    /// Registers a callback that runs on the journal thread whenever `durable` changes or the journal fails. The
-    /// callback must not block or call `follow`.
+    /// Registers a callback that runs on the journal thread whenever the `durable` watermark changes or the journal
+    /// fails. The callback must not block or register another callback.
     pub fn follow(&self, follower: impl Fn() + Send + Sync + 'static) {
         self.listeners().followers.push(Box::new(follower));
     }

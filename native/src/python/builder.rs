@@ -114,8 +114,10 @@ impl PageWriter {
         }
     }
 
-    /// Finishes the tree and returns its root page number. Returns `None` once approximately `budget` bytes are
-    /// buffered, in which case the caller must call `take` and then `finish` again.
+    /// Finishes the tree and returns its root page number.
+    ///
+    /// Stops early and returns `None` once about `budget` bytes are buffered. The caller must then drain the buffer
+    /// with `take` and call `finish` again.
     fn finish(&mut self, budget: usize) -> Option<u64> {
         self.writer.finish(budget)
     }

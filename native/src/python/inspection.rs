@@ -119,8 +119,11 @@ impl StorePass {
         py.detach(|| self.inspection.read_hash(file, budget).ok())
     }
 
-    /// Returns the per-record information needed to take a backup, as a tuple of the `Classification` fields `flags`,
-    /// `numbers`, `keeps_tombstones`, `state` and `everything`. Subsequent calls return `None`.
+    /// Returns the per-record information that is needed to take a backup. It can be retrieved only once, so later
+    /// calls return `None`.
+    ///
+    /// The result is a tuple of these `Classification` fields: `flags`, `numbers`, `keeps_tombstones`, `state` and
+    /// `everything`.
     fn classification<'py>(&mut self, py: Python<'py>) -> PyResult<Option<Classified<'py>>> {
         let Some(found) = self.inspection.take_classification() else {
             return Ok(None);

@@ -37,10 +37,11 @@ impl KeyVersions {
             .map(Self)
     }
 
-    /// Encodes the rows of a keys-only range response, which have no values or leases. `keys` and `packed` contain the
-    /// key and packed revision of each row.
+    /// Encodes the rows of a keys-only range response, which have no values or leases. `keys` contains each row's key,
+    /// and `packed` contains its revision as a packed integer.
     ///
-    /// Each record is looked up in `newer` first. If it is not there, it must exist in the database file.
+    /// Each record is first looked up among the in-memory records in `newer`. A record that is not there must exist in
+    /// the database file.
     fn encode<'py>(
         &self,
         keys: Vec<Bound<'py, PyBytes>>,

@@ -28,9 +28,11 @@ impl LastChanges {
         }
     }
 
-    /// Adds the frames of one data file, each with its record count, for the revisions after `after` and up to `end`.
-    /// Returns `false` if the data has an unexpected format or the size limit is reached, in which case the caller must
-    /// fall back to the Python implementation.
+    /// Adds the changes in one data file whose revisions are greater than `after` and at most `end`. `frames` contains
+    /// the content and record count of each frame in the file.
+    ///
+    /// Returns `false` if the data has an unexpected format or the size limit is reached. The caller must then fall
+    /// back to the Python implementation.
     fn add_run(
         &mut self,
         py: Python<'_>,

@@ -123,8 +123,10 @@ impl NewestRecords {
         .collect()
     }
 
-    /// Selects the keys whose record contains one of the sorted file offsets in `hits`, or whose value is accepted by
-    /// the `lets_through` predicate. Records with an unexpected format are always selected.
+    /// Narrows the table down to the keys that may match a search. A key is kept if any of the following is true:
+    /// * Its record contains one of the file offsets in `hits`, which must be sorted.
+    /// * The predicate `lets_through` accepts its value.
+    /// * Its record has an unexpected format.
     ///
     /// The predicate receives the first bytes of a value. It is called once per Kubernetes object type, and once for
     /// each value that has no type header.

@@ -82,8 +82,8 @@ impl StoreThread {
                 }
             }
         }
-        // Register deferred calls first, because the handler may already have responded to one of them while it was
-        // processing the batch.
+        // Put the deferred calls at the front so that they are registered before any responses are processed. The
+        // handler may already have responded to one of them while it was processing the batch.
         self.outputs.splice(..0, later);
         Ok(())
     }
@@ -96,8 +96,8 @@ impl StoreThread {
         waiting
     }
 
-    /// Queues the same messages on each stream. Each message consists of `start`, one element of `middles` and `end`.
-    /// Returns the largest number of bytes now queued on any of the streams.
+    /// Queues the same messages on each stream. There is one message per element of `middles`, with `start` as its
+    /// prefix and `end` as its suffix. Returns the largest number of bytes now queued on any of the streams.
     pub fn send_all<'a>(
         &mut self,
         streams: impl Iterator<Item = &'a Arc<Stream>>,

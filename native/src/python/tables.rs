@@ -21,7 +21,7 @@ pub fn newest_of<'py>(
         .collect()
 }
 
-/// Filters `keys` to the keys whose latest record below `bound` is a put.
+/// Returns those of `keys` that exist just before revision `bound`, meaning that their latest earlier record is a put.
 #[pyfunction]
 pub fn live_keys<'py>(
     keys: Vec<Bound<'py, PyBytes>>,

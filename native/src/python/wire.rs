@@ -166,8 +166,8 @@ impl Wire {
         py.detach(|| self.shared.inbox.wait(Duration::from_secs_f64(seconds)));
     }
 
-    /// Allows the network thread to invoke `answer` directly whenever a few short calls are pending. This continues
-    /// until `reclaim` is called or `answer` stops returning `True`.
+    /// Lets the network thread call the Python function `answer` directly whenever a few short calls are pending. The
+    /// thread keeps doing so until `reclaim` is called or the function no longer returns `True`.
     fn lend(&self, answer: Py<PyAny>) {
         self.shared.inbox.lend(Box::new(move || {
             let call = |py: Python<'_>| answer.call0(py).and_then(|again| again.extract(py));
@@ -175,8 +175,8 @@ impl Wire {
         }));
     }
 
-    /// Stops the network thread from running Python code until the next `lend`, and waits for any running callback to
-    /// finish.
+    /// Takes the database back from the network thread. Waits for any running callback to finish, after which that
+    /// thread does not run Python code until `lend` is called again.
     fn reclaim(&self, py: Python<'_>) {
         py.detach(|| self.shared.inbox.reclaim());
     }
@@ -189,15 +189,15 @@ impl Wire {
             let incoming = inbox.take(limit);
             let is_last = incoming.is_empty();
             let calls = lock(&self.store_thread).take(py, inbox, &self.operations, incoming)?;
-            // If all events were for closed streams, try again instead of returning an empty batch, because the
-            // descriptor would not become readable again.
+            // The batch is empty if all of its events were for closed streams. Try again in that case, because the
+            // descriptor would not become readable again to signal the events that are still queued.
             if is_last || !calls.is_empty() {
                 return Ok(calls);
             }
         }
     }
 
-    /// Buffers the replies to the most recently taken batch of calls.
+    /// Buffers Python's replies to the batch of calls that it most recently took from the queue.
     fn reply(&self, replies: &Bound<'_, PyList>) -> PyResult<()> {
         lock(&self.store_thread).reply(&self.shared.header, replies)
     }
@@ -239,7 +239,7 @@ impl Wire {
             }
             Err(status) => {
                 self.add_output(Output::Abort(stream, status));
-                usize::MAX // Report the stream as full so that later messages are not sent in place of this one.
+                usize::MAX // Report the stream as full. Otherwise, later messages would be sent with this one missing.
             }
         }
     }
@@ -252,9 +252,10 @@ impl Wire {
         lock(&self.store_thread).send(stream, body)
     }
 
-    /// Queues the same messages on several streams. Each message consists of `start`, one element of `middles` and
-    /// `end`. Returns the largest number of bytes now queued on any of the streams.
-    #[allow(clippy::needless_pass_by_value)] // Taking the lists by value means that they are converted only once.
+    /// Queues the same messages on several streams. One message is built for each element of `middles`, with `start` as
+    /// its prefix and `end` as its suffix. Returns the size in bytes of the longest queue among those streams.
+    // The lists are passed by value so that they are converted from Python only once.
+    #[allow(clippy::needless_pass_by_value)]
     fn send_all(
         &self,
         streams: Vec<u64>,

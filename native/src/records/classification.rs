@@ -1,7 +1,8 @@
-//! Collects the information that a backup needs about each record: its digest, and whether it is retained.
+//! Collects the information that a backup needs about each record: its digest, and flags that show whether it is
+//! retained.
 //!
-//! The flags are determined by `survey`. This module hashes the records during the HashKV pass, which has to read them
-//! anyway. The Python implementation is in `repository/points/source.py`.
+//! The `survey` module determines the flags. This module hashes the records during the HashKV pass, which has to read
+//! them anyway. The Python implementation is in `repository/points/source.py`.
 
 use super::digests::{self, DigestSum};
 use super::record;

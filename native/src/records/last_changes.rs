@@ -42,7 +42,8 @@ impl LastChanges {
         }
     }
 
-    /// Starts a new data file. Processing the newest file first minimises the number of values that are copied.
+    /// Starts reading the next data file. Callers should process the newest file first, which minimises the number of
+    /// values that are copied.
     pub fn begin_run(&mut self) {
         self.run = RowReader::default();
     }

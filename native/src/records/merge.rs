@@ -27,8 +27,8 @@ pub struct Rules {
     /// The revisions, as (main, sub) pairs, of puts that disappeared from the source database even though no later
     /// record overwrote or deleted them.
     pub vanished: HashSet<(u64, u64)>,
-    /// The highest revision to include in the result. Newer records still contribute to the digest. If 0, the result is
-    /// empty and `revisions` is populated instead.
+    /// The highest revision to include in the result. Newer records are omitted, but still contribute to the digest.
+    /// The value 0 produces an empty result and fills in `revisions` instead.
     pub until: u64,
     /// Whether the digest includes tombstones, or `None` if no digest is needed.
     pub digests_tombstones: Option<bool>,
@@ -76,11 +76,13 @@ type Place = (Vec<u8>, u64, u64, usize);
 /// as all of the backup's data files combined.
 #[derive(Default)]
 struct StateCheck {
-    /// The number of data files that make up the full backup and its increments. These files precede the others.
+    /// The number of data files that make up the full backup and its incremental backups. They come first in the list
+    /// of files.
     chain: usize,
     /// Whether the last record in the sorter came from the full backup or one of its increments.
     is_from_chain: bool,
-    /// Whether the current key exists if only the full backup and its increments are considered.
+    /// Whether the current key exists according to the full backup and its incremental files, ignoring all other data
+    /// files.
     is_live_in_chain: bool,
 }
 
@@ -111,7 +113,8 @@ pub struct Merger {
     /// The indices of the data files that must supply another frame before merging can continue.
     waiting: Vec<usize>,
     rules: Rules,
-    /// Whether `settle` has yet to decide if the last record in the sorter is retained.
+    /// Whether it is still undecided if the last record in the sorter is retained. `settle` decides once the next row
+    /// is known.
     is_pending: bool,
     /// The records merged so far.
     pub sorter: Sorter,
@@ -124,8 +127,8 @@ pub struct Merger {
     pub live: u64,
     /// The lease IDs of the live keys.
     pub leases: HashSet<i64>,
-    /// The revisions after the compact revision that have a record. Populated only if `Rules::until` is 0, because the
-    /// revisions can otherwise be counted from the result.
+    /// The revisions above the compact revision for which a record exists. They are collected only if `Rules::until` is
+    /// 0. Otherwise, they can be counted from the merged records.
     pub revisions: HashSet<u64>,
     /// If set, receives a copy of each record of the backup in key order.
     pub stream: Option<Vec<Copied>>,
@@ -151,8 +154,8 @@ impl Merger {
         }
     }
 
-    /// Enables a check that the first `chain` data files alone contain all of the backup's live records. If the check
-    /// fails, merging returns `Problem::Unusual`.
+    /// Enables an extra check during the merge: all of the backup's live records must be in its first data files, whose
+    /// number is given by `chain`. If the check fails, merging returns `Problem::Unusual`.
     pub fn check_state(&mut self, chain: usize) {
         self.state_check = Some(StateCheck {
             chain,

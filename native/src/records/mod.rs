@@ -25,7 +25,8 @@ pub struct Source<'a> {
 }
 
 impl<'a> Source<'a> {
-    /// Returns the bytes from offset `start` to the end of the part (`file` or `tail`) that contains it.
+    /// Returns the bytes from offset `start` onwards. Offsets cover `file` followed by `tail`, but the result stops at
+    /// the end of the buffer that contains `start`.
     pub fn from(&self, start: usize) -> &'a [u8] {
         let (part, start) = match start.checked_sub(self.file.len()) {
             None => (self.file, start),

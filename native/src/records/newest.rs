@@ -90,7 +90,8 @@ impl Newest {
                 }
                 let value = &file[element.value..element.end];
                 if value.is_empty() && !revision.is_tombstone {
-                    continue; // A restore with a revision bump leaves a record that has no key.
+                    // Skip the placeholder record, without a key, that a restore writes when it bumps the revision.
+                    continue;
                 }
                 let (key, _) = record::split_key(value)?;
                 if revision.main == 0 || !key.starts_with(prefix) {

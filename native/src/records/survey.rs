@@ -147,8 +147,8 @@ impl Survey {
         if is_next { Ok(()) } else { Err(Unusual) }
     }
 
-    /// Checks the record against the previous record of `key` and stores it as the latest one. `numbers` is set for
-    /// ordinary puts.
+    /// Checks a record against the previous record of the same key, and then stores it as that key's latest record.
+    /// `numbers` contains the record's numeric fields and is set only for ordinary puts.
     fn remember(
         &mut self,
         source: Source<'_>,
@@ -230,8 +230,10 @@ impl Survey {
         self.leases.keys().copied()
     }
 
-    /// Returns one byte per record that tells HashKV which of the records at or below the compact revision to include
-    /// (1) or skip (0). Normally only live records are included. If there are no live keys, every put that survives
+    /// Returns one byte per record, which is 1 if HashKV includes the record and 0 if HashKV skips it. The byte matters
+    /// only for records at or below the compact revision.
+    ///
+    /// Normally only the records of live keys are included. If there are no live keys, every put that survives
     /// compaction is included.
     pub fn counting(&self) -> Vec<u8> {
         let left = u8::from(self.live == 0);

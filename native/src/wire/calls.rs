@@ -28,7 +28,8 @@ pub enum Request {
     Range(Range),
     /// A Put request, which is passed to Python as a tuple.
     Put(Put),
-    /// The encoded protobuf request of any other method, with a call ID that Python can use to respond later.
+    /// A request for any other method, as encoded protobuf. It comes with a call ID that Python can use to respond
+    /// later.
     Raw(Bytes, u64),
 }
 

@@ -41,8 +41,8 @@ pub async fn with_unverified<F: Future>(handshake: F) -> (F::Output, Option<Unve
     UNVERIFIED.scope(RefCell::default(), work).await
 }
 
-/// If ring rejected the signature, stores it for verification in Python and lets the handshake continue. Outside
-/// `with_unverified`, returns ring's error instead.
+/// Defers a signature that the ring crate rejected: the signature is stored for verification in Python, and the
+/// handshake continues. This works only inside `with_unverified`; elsewhere, ring's error is returned.
 fn or_keep(
     verified: Result<HandshakeSignatureValid, Error>,
     message: &[u8],

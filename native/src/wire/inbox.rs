@@ -133,8 +133,8 @@ impl Inbox {
         })
     }
 
-    /// Moves the items in `fresh` to the queue. The caller must call `wake_python` once after it has finished adding
-    /// items.
+    /// Moves the newly received items from `fresh` to the queue. This does not wake Python, so the caller must call
+    /// `wake_python` once after adding its last items.
     pub fn append(&self, fresh: &mut Vec<Incoming>) {
         if !fresh.is_empty() {
             lock(&self.queue).calls.append(fresh);
@@ -185,8 +185,9 @@ impl Inbox {
             && queue.calls.iter().all(Incoming::is_short)
     }
 
-    /// Handles the pending calls on the current thread if the database has been lent and there are only a few short
-    /// calls. The caller must not hold any locks.
+    /// Handles the pending calls on the current thread instead of waking the database thread. This happens only if the
+    /// idle database thread has lent out the database and there are only a few calls, all of them short. The caller
+    /// must not hold any locks.
     pub fn answer_here(&self) {
         let mut queue = lock(&self.queue);
         if !self.is_for_wire(&queue) {

@@ -42,7 +42,7 @@ pub enum Notice {
         /// The reason the handshake failed.
         why: String,
     },
-    /// Python must serve HTTP/1.1 on this socket, which the network thread proxies to the client.
+    /// An HTTP/1.1 connection for Python to serve. The network thread forwards data between `socket` and the client.
     Http1 {
         /// The connection ID.
         conn: u64,

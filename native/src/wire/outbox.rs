@@ -20,7 +20,7 @@ pub enum Output {
     Later(u64, Waiting),
     /// The response to a call that was deferred with `Later`.
     AnswerLater(u64, Answer),
-    /// The deadline of a call that was deferred with `Later` has expired.
+    /// The deadline has expired for a call whose response Python had deferred (see `Later`).
     Expired(u64),
     /// A message to send on a stream.
     Message(Arc<Stream>, Bytes),
@@ -42,7 +42,8 @@ pub enum Output {
 /// The output that Python produced between two calls to `flush`.
 #[derive(Debug)]
 pub struct Batch {
-    /// The journal submission that must be durable before the batch is sent, or 0 if there is none.
+    /// The number of the WAL write (journal submission) that must be on disk before this batch is sent, or 0 if the
+    /// batch need not wait.
     after: u64,
     /// The time at which Python called `flush`.
     pub since: Instant,

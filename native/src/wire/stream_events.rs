@@ -70,7 +70,8 @@ pub fn cancel(shared: &Shared, stream: &Arc<Stream>) -> Option<Incoming> {
 /// Switches a stream to pull mode, in which Python produces messages on demand and the request handler receives no
 /// further events. Returns `None` if the stream is already closed.
 pub fn produce(shared: &Shared, number: u64) -> Option<Arc<Stream>> {
-    // Holding the lock avoids a race with `close`, which removes the stream before checking `is_produced`.
+    // `close` first removes the stream and then checks `is_produced`. Hold the lock so that it cannot remove the stream
+    // before the flag is set.
     let streams = lock(&shared.streams);
     let stream = streams.get(&number).filter(|stream| !stream.is_done())?;
     stream.set_done();

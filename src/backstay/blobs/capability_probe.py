@@ -31,8 +31,8 @@ from backstay.runtime.clock import Clock
 CLOCK_TOLERANCE_SECONDS = 60.0
 LOCK_SECONDS = 2
 REQUESTS_UNDER_LOCK = 10
-"""Determines how long the test object is locked. The lock must last long enough for this many requests, each on a new
-connection.
+"""The number of requests that must be able to complete while the test object is locked, each on a new connection. This
+determines the duration of the lock.
 """
 NAME_PREFIX = "backstay-probe-"
 

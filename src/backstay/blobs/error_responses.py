@@ -230,7 +230,7 @@ def _reason(text: str) -> str:
 
 
 _DETAILS = "\n\nDebug source:"
-"""The marker in obstore's error text after which the whole request is repeated."""
+"""The marker that starts the debug details in an obstore error message. The text after the marker repeats the whole request."""
 
 _STEPS = tuple(
     (re.compile(pattern, re.IGNORECASE | re.DOTALL), step)

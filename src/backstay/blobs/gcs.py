@@ -117,7 +117,7 @@ def gcs_options(bucket: str, prefix: str, parameters: Mapping[str, str], environ
 
 
 def _bucket(options: GcsOptions, *, retries: int) -> GCSStore:
-    # Set every option explicitly, because obstore would otherwise read it from the process environment.
+    # Set every option explicitly, because obstore reads unset options from the process environment.
     config: GCSConfig = {"base_url": options.endpoint or GOOGLE, "skip_signature": False}
     if options.token:
         config["bearer_token"] = options.token

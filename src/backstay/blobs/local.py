@@ -52,8 +52,8 @@ lazy from backstay.runtime.out_of_memory import is_out_of_memory, memory_error
 UNTIL = ".until-"
 _MODE = 0o600
 _BACKUP_DATA = "runs/"
-"""The name prefix of backup data files. Free space is checked before writing even a small blob with this prefix,
-because there is no limit on the number of such blobs.
+"""The name prefix of backup data files. There is no limit on their number, so even small ones could fill the disk. Free
+space is therefore checked before every blob with this prefix is written.
 """
 _WRITE_BACK_BYTES = 16 << 20
 _FULL = (errno.ENOSPC, errno.EDQUOT)

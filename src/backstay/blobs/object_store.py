@@ -180,7 +180,7 @@ class ObjectBlobStore:
             )
         except _FAILURES as problem:
             if isinstance(problem, FileNotFoundError) and problem.errno is not None:
-                raise  # The missing file is the local source of the content, so this is not a storage error.
+                raise  # The local file that was being uploaded is missing, so this is not a storage error.
             raise self._error(problem, name, verb="write") from problem
         if (found := self.stat(name).size) != size:
             why = f"{size} bytes were sent, but the stored object is {found} bytes"

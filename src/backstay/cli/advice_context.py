@@ -36,8 +36,8 @@ READING_ONE_COPY = _BEFORE_TYPE | {
     "check", "drill", "keys", "kit", "kube audit", "kube counts", "kube lost", "kube shell", "kube top", "kube tree",
     "recipient list", "recipient test", "restore", "restore-keys", "retention plan", "show", "verify",
 }  # fmt: skip
-"""The commands that read the first configured repository if none is specified. In that case, the `recipient` commands
-also read the other repositories, which is harmless.
+"""The commands that read only the first configured repository if the user does not specify one. The `recipient`
+commands are listed although they also read the other repositories, because that is harmless.
 """
 USING_ALL_COPIES = frozenset(("backup", "hold list", "list"))
 
@@ -79,8 +79,8 @@ def caller_shell(ctx: click.Context, config: str, state_directory: str) -> Shell
 
 
 def _owns_etcd(environment: Mapping[str, str]) -> bool:
-    """Check whether the current user has backed up a manually started etcd on a host that has no system-wide backstay
-    configuration.
+    """Check whether the current user runs their own etcd: the user has backed up a manually started etcd, and the host
+    has no system-wide backstay configuration.
     """
     starts = StateDirectory(machine.state_directory(environment)).manual_starts
     return os.path.isdir(starts) and not os.path.exists(machine.system_configuration())
@@ -102,7 +102,9 @@ def naming_subjects(ctx: click.Context) -> AbstractContextManager[None]:
     path = _typed(typed, read)
     if os.path.isfile(path):
         subjects["file"] = path
-    if path and read in arguments:  # Ignore --from, because it is only one of several sources that a command reads.
+    # Use only a positional argument as the source. A command with --from reads several sources, so that option does
+    # not identify the source.
+    if path and read in arguments:
         subjects["source"] = f"{path}@{at}" if (at := _typed(typed, "at")) else path
         if os.path.isdir(path):
             subjects["directory"] = path

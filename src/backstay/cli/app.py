@@ -137,7 +137,8 @@ def _report(caught: BaseException, arguments: Sequence[str], invocation: Invocat
     try:
         sys.stdout.flush()
     except OSError, ValueError:
-        _forget_standard_output()  # The output is already lost, and the error must still be reported.
+        # Stdout cannot be written. Discard the remaining output so that the error can still be reported.
+        _forget_standard_output()
     with contextlib.suppress(OSError):  # If stderr is closed, the exit status still reports the error.
         click.echo(text if as_json else for_terminal(text, invocation.environment), err=True)
     return status

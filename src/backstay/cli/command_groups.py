@@ -285,7 +285,7 @@ class LazyGroup(click.Group):
         if cmd_name in self.list_commands(ctx):
             path = f"{self.path} {cmd_name}".lstrip()
             summary = self.summaries[path]
-            # Like etcdctl, every group accepts the global options, but they are hidden from the group's help.
+            # As in etcdctl, every command group accepts the global options. They are hidden from the group's help.
             parameters = [parameter for parameter in self.params if getattr(parameter, "hidden", False)]
             return type(self)(self.entries, self.summaries, path, name=cmd_name, help=f"{summary}.", params=parameters)
         return None
@@ -313,8 +313,8 @@ class LazyGroup(click.Group):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         own, rest = split_line(self, ctx, args, options_by_name(self.get_params(ctx)))
         if rest[:1] == [HELP]:
-            # Drop everything from the first option or `--`. Otherwise, the command could treat --help as a value and
-            # run.
+            # Turn `help COMMAND ...` into `COMMAND --help`. Drop the arguments from the first option or `--` onwards.
+            # Otherwise, --help could be parsed as a value, and the command would run instead of showing its help.
             return self.parse_args(ctx, [*takewhile(lambda word: not word.startswith("-"), rest[1:]), "--help"])
         try:
             return super().parse_args(ctx, [*for_click(_note_words(ctx, own)), *rest])

@@ -110,7 +110,9 @@ def own_command(
 def with_call(
     function: CommandBody, make: Callable[..., Call], *, changes: bool, asks: bool, prints: bool = True
 ) -> CommandBody:
-    """Add the options common to all commands, and pass the command a `call` argument that `make` builds from them."""
+    """Add the options common to all commands. When the command runs, the factory `make` combines their values into a
+    `Call`, which the command receives as its `call` argument.
+    """
     function = attach(function, [], Family("call", make))
     if asks:
         function = yes_option(function)

@@ -26,8 +26,8 @@ class CommandGroup(Protocol):
 class Reading(NamedTuple):
     """One possible interpretation of a command line.
 
-    `names` are the command names that lead to `command`. `before` holds the words that precede each name, and `after`
-    holds the remaining words.
+    `names` is the sequence of command and subcommand names that selects `command`. For each of these names, `before`
+    contains the arguments that precede it. `after` contains the rest of the command line.
     """
 
     command: click.Command

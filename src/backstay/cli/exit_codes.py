@@ -44,8 +44,8 @@ class ExitStatuses:
 
 
 def etcd_statuses(*, failure: int, bad_arguments: int = 128, interrupted: int | None = None) -> ExitStatuses:
-    """Return the exit statuses for a command that emulates etcd's tools. The parameters are the only statuses that vary
-    between these commands.
+    """Return the exit statuses for a command that emulates one of etcd's tools. Three statuses vary by command and are
+    passed as arguments; the others are the same for all such commands.
     """
     return ExitStatuses(
         arguments=bad_arguments,

@@ -105,7 +105,9 @@ class CompletedArgument(click.Argument):
         super().__init__(*args, **{**attributes, "required": False}, callback=self._require)
 
     def complete(self, ctx: click.Context, words: list[Word]) -> list[Word]:
-        """Return the command line with this argument filled in, or unchanged if its value cannot be inferred."""
+        """Infer the value of this argument and return the command line with the value filled in. If the value cannot be
+        inferred, return the command line unchanged.
+        """
         raise NotImplementedError
 
     def _require(self, ctx: click.Context, param: click.Parameter, value: str | None) -> str | None:

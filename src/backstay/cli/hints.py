@@ -159,8 +159,9 @@ def explain_source(problem: errors.BackstayError, ctx: click.Context, words: Seq
 
 
 def _origins(environment: Mapping[str, str], kind: errors.ErrorKind) -> Iterator[str]:
-    """Yield hints on whether a rejected etcd or key service credential came from a saved environment file. Storage
-    credentials are not covered, because storage errors already report their origin.
+    """Yield hints that tell the user where a rejected etcd or key management service credential came from: a saved
+    environment file or the command's own environment. Storage credentials are not covered, because storage errors
+    already include this information.
     """
     is_of_etcd = kind is errors.AuthenticationFailed.kind
     names = ("BACKSTAY_PASSWORD",) if is_of_etcd else (*CREDENTIALS["vault-transit"], "AWS_SECRET_ACCESS_KEY")

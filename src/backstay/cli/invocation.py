@@ -23,8 +23,8 @@ class Invocation:
     command: click.Command | None = None
     log: DiagnosticLog = field(default_factory=DiagnosticLog)
     has_omissions: bool = False
-    """Whether newer backed-up data may exist than the data that the command read. If so, a successful command exits
-    with status 3.
+    """Whether the backups may contain newer data than the command was able to read. If so, the command exits with
+    status 3 even if it succeeds.
     """
 
     def note_omission(self) -> None:

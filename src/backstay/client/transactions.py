@@ -57,7 +57,9 @@ class Held(Compare):
 
 @dataclass(frozen=True, slots=True)
 class PickledLock:
-    """A lock that has been pickled and passed to another process. It has no connection, but can still guard a transaction."""
+    """A lock that has been pickled and passed to another process. It has no connection to etcd, but a transaction can
+    still use it as a condition that the lock is held.
+    """
 
     key: bytes
     revision: int

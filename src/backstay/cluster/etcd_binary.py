@@ -141,8 +141,8 @@ def probe(path: Path) -> EtcdProgram | None:
 
 
 def _is_wrapper(path: Path) -> bool:
-    """Check whether `path` is a wrapper script such as kubespray's /usr/local/bin/etcd. A script that only forwards its
-    arguments does not count.
+    """Check whether `path` is a wrapper script for etcd, such as kubespray's /usr/local/bin/etcd. A script that only
+    passes its arguments on is not treated as a wrapper.
     """
     if not os.path.isfile(path):
         return False

@@ -46,8 +46,10 @@ _PLACES_IN_IMAGES = ("/usr/local/bin/etcd", "/usr/bin/etcd", "/opt/bitnami/etcd/
 
 
 def find_etcd_on(host: Host, named: Path | None, search_path: str) -> EtcdProgram | None:
-    """Return the etcd binary at `named`, or else the first working one on `host`. Raise `EtcdProgramMissing` only if
-    `named` is given and cannot be run.
+    """Return the etcd binary at the path `named`. If no path is given, return the first working etcd binary on `host`,
+    or None.
+
+    Raise `EtcdProgramMissing` only if a path is given and that binary cannot be run.
     """
     if named is not None:
         return find_etcd(named, search_path)

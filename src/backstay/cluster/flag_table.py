@@ -129,7 +129,9 @@ def minor_of(release: str) -> Minor | None:
 
 
 def missing_in(release: str, typed: Iterable[str]) -> Iterator[tuple[str, str]]:
-    """Yield each flag in `typed` that was removed by `release` or added in a later release, together with the reason."""
+    """Yield each of the given flags (`typed`) that the etcd version `release` does not support, together with the
+    reason: the flag had already been removed, or was added in a later version.
+    """
     minor = minor_of(release)
     if minor is None:
         return

@@ -36,8 +36,10 @@ _ADVERTISED_AS = {"listen-client-urls": "advertise-client-urls", "listen-peer-ur
 
 
 class Mistake(NamedTuple):
-    """An invalid etcd setting. `right` is the correct value for the flag `name`: an empty string if it is unknown, or
-    None if the flag should be removed.
+    """An invalid etcd setting and its correction.
+
+    `name` is the flag, and `right` is the value that it should have. That value is an empty string if the correct value
+    is unknown, and None if the flag should be removed.
     """
 
     why: str
@@ -113,8 +115,8 @@ def mistakes(etcd: Installation, addresses: frozenset[str]) -> Iterator[Mistake]
 
 
 def advertised_here(flags: Mapping[str, str], name: str, addresses: frozenset[str]) -> str:
-    """Return the local address in the advertise flag that corresponds to the listen flag `name`, or an empty string if
-    there is none.
+    """Return an address of this host that etcd advertises for the listen flag `name`, or an empty string if there is
+    none. The address is taken from the corresponding advertise flag.
     """
     hosts = map(host_of, urls_of(flags, _ADVERTISED_AS.get(name, "")))
     return next((host for host in hosts if host in addresses or is_loopback(host)), "")

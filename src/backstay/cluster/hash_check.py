@@ -74,7 +74,9 @@ def agreed(
 
 
 def _answers(clients: Mapping[str, Client], promise: HashPromise | None) -> dict[str, HashPromise]:
-    """Return each member's HashKV at the expected revision, or at the latest revision if no expected value was given."""
+    """Return each member's HashKV. The hashes are requested at the revision of the expected hash, `promise`, or at the
+    latest revision if `promise` is None.
+    """
     revision = promise.revision if promise is not None else _newest(next(iter(clients.values())))
     return {name: _hash(client, revision) for name, client in clients.items()}
 

@@ -27,7 +27,8 @@ _LEASE_SECONDS = 60
 
 UNANSWERED = (errors.ClusterUnavailable, errors.DeadlineExceeded, errors.EndpointUnreachable, errors.NoHealthyEndpoint)
 _WORTH_ANOTHER_TRY = (
-    # Raised while the learner is not yet in sync, too few members have started or a member has only just connected.
+    # etcd refuses the request while the learner is still catching up, while too few members have started, or just after
+    # a member has connected.
     errors.RequestRefused,
     *UNANSWERED,
 )
@@ -35,8 +36,8 @@ _WORTH_ANOTHER_TRY = (
 
 @dataclass(frozen=True, slots=True)
 class Membership:
-    """Manages the membership of a cluster. If etcd keeps rejecting a change, an error of type `refusal` is raised with
-    the location `where`.
+    """Manages the membership of a cluster. `refusal` is the type of error to raise if etcd keeps rejecting a change,
+    and `where` is the location shown in that error.
     """
 
     client: Client
@@ -77,11 +78,12 @@ class Membership:
         check: Callable[[], object] = lambda: None,
         has_copied: Callable[[], object] = lambda: None,
     ) -> None:
-        """Promote the learner at `peer_urls` to a voting member. Raise `refusal` if the promotion keeps failing or the
-        learner has been removed.
+        """Promote the learner at `peer_urls` to a voting member. Raise the error type in `self.refusal` if the
+        promotion keeps failing or the learner has been removed.
 
-        `check` is called before each attempt and may raise an error to abort. Replicating a large database can take
-        longer than `CHANGE_SECONDS`, so attempts continue as long as the value returned by `has_copied` keeps changing.
+        `check` is called before each attempt and may raise an error to abort. `has_copied` returns the replication
+        progress. Replicating a large database can take longer than the usual timeout (`CHANGE_SECONDS`), so attempts
+        continue as long as that progress keeps changing.
         """
 
         def try_it() -> None:
@@ -139,7 +141,8 @@ class Membership:
         Otherwise, a power failure could undo the last membership change on a member, and the restarted members might
         fail to elect a leader.
         """
-        # These requests are rejected if authentication is enabled. In that case, the next write has the same effect.
+        # If authentication is enabled, etcd rejects these lease requests. The error can be ignored because the next
+        # write has the same effect.
         with contextlib.suppress(BackstayError):
             self.ask(lambda: self.client.lease.revoke(self.client.lease.grant(_LEASE_SECONDS).lease_id))
 
@@ -150,10 +153,11 @@ class Membership:
         what: str,
         moves: Callable[[], object] = lambda: None,
     ) -> None:
-        """Call `do` repeatedly until `is_done` returns True.
+        """Attempt a membership change by calling `do` repeatedly until `is_done` returns True.
 
-        Raise `refusal` if etcd keeps rejecting the change and the progress value returned by `moves` stops changing.
-        Errors that are not retryable are raised immediately.
+        `moves` returns a measure of progress, and the attempts continue as long as that value changes. If etcd keeps
+        rejecting the change and there is no more progress, raise an error of type `refusal`. Errors that are not
+        retryable are raised immediately.
         """
         why = "etcd accepted the change, but its member list does not reflect it"
         while True:

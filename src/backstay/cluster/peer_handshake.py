@@ -69,7 +69,7 @@ def _try(url: str, etcd: Installation, files: HostFiles) -> FailedHandshake | No
         if ("CERTIFICATE" in alert or alert == "UNKNOWN_CA") and "peer-client-cert-file" not in etcd.flags:
             return FailedHandshake(url, Fault.OUR_CERTIFICATE, alert.lower().replace("_", " "))
     except HTTP_FAILURES:
-        pass  # A slow member or an unreadable certificate file is inconclusive.
+        pass  # A slow member or an unreadable certificate file does not show whether the TLS handshake would succeed.
     return None
 
 

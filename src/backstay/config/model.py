@@ -79,7 +79,9 @@ class Cluster:
     keys_elsewhere: bool = field(default=False, metadata=setting(values.flag))
     """Whether the operator stores the cluster's certificates and keys separately from the backups."""
     given_up: tuple[str, ...] = field(default=(), metadata=setting(values.given_up))
-    """The etcd keys whose values are allowed to fail decryption, and the files that are allowed to be missing from a backup."""
+    """The losses that the operator has accepted: etcd keys whose values cannot be decrypted, and files that are missing
+    from the backups.
+    """
     watch: bool = field(default=True, metadata=setting(values.flag))
     """Whether `backstay run` also monitors etcd's health."""
     notice_deletions: bool = field(default=True, metadata=setting(values.flag))

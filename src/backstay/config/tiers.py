@@ -43,7 +43,9 @@ class Contradiction(ValueError):
 
 
 def required_keys(table: Mapping[str, Any]) -> tuple[str, ...]:
-    """Return the keys that a tier table requires, taking into account any alternative keys that it sets."""
+    """Return the settings that a tier's table in backstay.toml must contain. Some settings make others optional: for
+    example, `like` makes all of them optional.
+    """
     if "like" in table:
         return ()
     kept = () if any(key in table for key in COUNTS) else ("keep",)
@@ -85,7 +87,7 @@ def _thinning(fields: Mapping[str, Any], every: Period) -> Thinning | None:
 
 
 def _correction(every: Period, keep: Period, rpo: Period, schedule: CronSchedule | None) -> tuple[str, str]:
-    """Return the key to change in an inconsistent tier, and a hint on how to change it."""
+    """Return the setting to change when a tier's settings conflict, and a hint on how to change it."""
     if rpo.length < SHORTEST_RPO:
         return "rpo", f'set rpo = "{SHORTEST_RPO // timedelta(minutes=1)}m" or longer'
     if schedule is not None and schedule.longest_pause >= rpo.length:

@@ -62,7 +62,7 @@ def line_of(lines: Mapping[KeyPath, int], path: KeyPath) -> int:
 
 
 def _note(found: dict[KeyPath, int], path: KeyPath, line: int) -> None:
-    # A table without its own header starts at its first key.
+    # If a TOML table has no header of its own, use the line of its first key.
     for length in range(1, len(path) + 1):
         found.setdefault(path[:length], line)
 

@@ -65,9 +65,10 @@ class Drop(NamedTuple):
     keys: int
 
     def lowest_point(self, backups: Sequence[Backup]) -> Backup:
-        """Return the backup with the fewest keys since the decrease, preferring the latest in a tie.
+        """Return the backup with the fewest keys since the key count dropped. If there is a tie, return the latest.
 
-        A deletion can span several backups and may since have been undone by a restore.
+        This need not be the first backup after the drop, because a deletion can span several backups. It need not be
+        the newest either, because a restore may have undone the deletion.
         """
         since = [backup for backup in backups[backups.index(self.after) :] if backup.keys is not None]
         return min(reversed(since), key=lambda backup: backup.keys or 0)
@@ -146,8 +147,8 @@ def largest_drop(backups: Sequence[Backup], now: datetime, within: timedelta = t
 
 
 def is_only_newest_readable(backups: Sequence[Backup]) -> bool:
-    """Check whether the latest backup can be decrypted but the previous one cannot. In that case, the latest backup can
-    be compared only with the running etcd.
+    """Check whether the latest backup can be decrypted but the previous one cannot. The two backups cannot be compared
+    in that case, so the latest one can be compared only with the running etcd.
     """
     return len(backups) > 1 and backups[-2].keys is None and backups[-1].keys is not None
 

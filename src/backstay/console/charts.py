@@ -44,7 +44,7 @@ class Flag(NamedTuple):
 
     share: float
     name: str = ""
-    """The URL parameter for this marker, or an empty string if the user cannot move it."""
+    """The name of the URL parameter that holds this marker's position, or an empty string if the user cannot move the marker."""
     text: str = ""
 
     @property
@@ -122,7 +122,7 @@ def marks(shares: Iterable[float], top: float, height: float = 0) -> str:
 
 
 def ruler_of_times(times: Sequence[datetime], moments: Sequence[datetime], spans: Iterable[Span]) -> Ruler:
-    """Return the ruler for a repository, with one tick mark per backup."""
+    """Return the time axis (ruler) that the console shows for a repository, with one tick mark per backup."""
     scale = Scale.of(times)
     return _ruler(
         marks(map(scale.share, times), 0, 8),

@@ -29,9 +29,10 @@ def reaches_etcd(site: Site, dataset: Dataset) -> bool:
 
 
 def last_incident(visit: Visit, present: State, *, is_running: bool) -> Incident:
-    """Find the most recent deletion incident in the same way as `kube lost`.
+    """Find the most recent incident in which objects were deleted, in the same way as `kube lost`.
 
-    A recent result is reused if `present` is unchanged. Read errors are propagated.
+    A recently cached result is reused if the cluster's current state (`present`) has not changed. Read errors are
+    propagated.
     """
     site = visit.site
     namespace = visit.given("ns")
@@ -43,10 +44,11 @@ def last_incident(visit: Visit, present: State, *, is_running: bool) -> Incident
 def archived_deletions(
     visit: Visit, present: State, listed: Sequence[ListedDeletion], first: Moment, last: Moment
 ) -> list[Notice]:
-    """Return notices for deleted objects that are not visible in a comparison of `first` with the current state `last`.
+    """Search the backups for deleted objects that a comparison of `first` with the current state `last` does not show,
+    and return notices for them.
 
-    The search can take minutes, so it runs only if the request has the `search` parameter. Otherwise, the result is at
-    most one notice with a link that starts the search.
+    The search can take minutes, so it runs only if the request has the `search` parameter. Without that parameter, the
+    result is at most one notice, with a link that starts the search.
     """
     if not visit.given("search"):
         status = visit.site.status_of(visit.dataset)

@@ -66,7 +66,9 @@ def _contains(outer: str, inner: str) -> bool:
 
 
 def _changed_paths(owned: JsonObject, before: Any, after: Any, path: tuple[str, ...]) -> Iterator[str]:
-    """Yield the paths, without list selectors, of the owned fields whose values differ."""
+    """Yield the path of each field that differs between `before` and `after` and is listed in `owned`, a field set from
+    `managedFields`. The paths do not identify individual list elements.
+    """
     if before == after:
         return
     if not owned and path:

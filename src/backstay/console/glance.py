@@ -49,7 +49,7 @@ class Notice(NamedTuple):
 
 
 def backups_tone(status: ClusterStatus | None, headline: Headline) -> Tone:
-    """Return the health status with which to display the backup `headline`."""
+    """Return the display style (good, warning, bad or unknown) for the headline that summarises the backup status."""
     severity = worst(status.problems) if status is not None else None
     if severity is Severity.ERROR or (severity is None and headline.code):
         return Tone.BAD

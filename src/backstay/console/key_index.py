@@ -60,8 +60,10 @@ class Index:
             first = end
 
     def _end_of_folder(self, directory: bytes, first: int, keys: Sequence[bytes]) -> int:
-        """Return the first row after `first` whose key is not directly inside `directory`. Counting slashes allows many
-        rows to be checked at once.
+        """Return the end of the run of rows, starting at `first`, whose keys are directly inside `directory`. The end
+        is exclusive.
+
+        All such keys have the same number of slashes, so a whole block of rows can be checked by counting its slashes.
         """
         slashes, ends, end, step = directory.count(b"/"), self._ends, first + 1, 1
         while step:
@@ -89,8 +91,8 @@ class Index:
         return index if index < len(self) and self.key(index) == key else None
 
     def revision_before(self, writes: int) -> int:
-        """Return the modification revision of the most recently modified key, ignoring the `writes` newest keys. Return
-        0 if there are no other keys.
+        """Return the highest mod revision that remains after skipping the most recently modified keys. `writes` is the
+        number of keys to skip. Returns 0 if no keys remain.
         """
         return heapq.nlargest(writes + 1, self.revisions)[-1] if len(self) > writes else 0
 

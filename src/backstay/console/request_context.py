@@ -73,7 +73,7 @@ class Moment(NamedTuple):
 
     @property
     def is_backup(self) -> bool:
-        """Whether this state is exactly the one in `backup`, rather than an earlier or later revision."""
+        """Whether the selected revision is exactly the revision of `backup`, rather than an earlier or later one."""
         return self.backup is not None and self.number == (self.backup.revision or 0)
 
     @property
@@ -144,8 +144,8 @@ class Visit:
 
     @cached_property
     def newest(self) -> Moment:
-        """The latest saved state, which commands read when `--at` is not given. If it may be missing recent changes, a
-        warning is added to the page.
+        """The newest restore point, which is what commands read when `--at` is not given. If recent changes may be
+        missing from this restore point, a warning is added to the page.
         """
         if not self.dataset.is_repository:
             return Moment()
@@ -166,8 +166,10 @@ class Visit:
         self.remarks = tuple(dict.fromkeys((*self.remarks, *sentences)))
 
     def moment_of(self, name: str, revision: int = 0) -> Moment:
-        """Return the point in time given by the query parameter `name`, defaulting to the latest saved state. Raise
-        `RedirectRequired` if the value is not a permanent name.
+        """Return the point in time given by the query parameter `name`, defaulting to the latest saved state.
+
+        If the value is not a permanent name such as `ID` or `ID@REVISION`, raise `RedirectRequired` to send the browser
+        to the permanent URL.
         """
         wanted = self.given(name)
         if wanted == LIVE and name in ("from", "to"):
@@ -189,7 +191,9 @@ class Visit:
         return moment
 
     def named(self, name: str) -> Moment | None:
-        """Return the state with a permanent name such as `ID` or `ID@REVISION`, or None for any other form of `--at` value."""
+        """Resolve an `--at` value that always refers to the same point in time, such as `ID` or `ID@REVISION`. Return
+        None for any other form of value.
+        """
         if (backup := self.dataset.backup(name)) is not None:
             return Moment.of(backup)
         if live_revision(name) is not None:
@@ -202,8 +206,9 @@ class Visit:
         return self._dated(Moment(backup.at, int(found[2]), backup))
 
     def moment_with(self, revision: int) -> Moment:
-        """Return the point in time that shows `revision`, read from the first backup at or after that revision. If
-        there is no such backup, as for a file, the result contains only the revision.
+        """Return the point in time at which to display `revision`. Its data is read from the first backup at or after
+        that revision. If there is no such backup, for example because the source is a file, the result contains only
+        the revision.
         """
         backups = self.site.backups(self.dataset)
         found = next(
@@ -214,11 +219,12 @@ class Visit:
         )
 
     def moment_holding(self, versions: Sequence[int], compacted: int, revision: int) -> Moment:
-        """Return a point in time at which the version written at `revision` can be read. `versions` lists the revisions
-        of all versions, oldest first.
+        """Return a restore point at which the version of a key written at `revision` can be read. `versions` lists the
+        revisions of all the key's versions, oldest first.
 
-        etcd may have compacted `revision` while the version was still current. The result is therefore a backup taken
-        between this version and the next, if there is one, or otherwise a later revision.
+        Reading at `revision` itself can fail, because etcd may have compacted that revision before the key changed
+        again. A backup taken between this version and the next is therefore preferred. If there is no such backup, a
+        later revision is used.
         """
         if not self.dataset.is_repository:
             return Moment("", max(revision, compacted))
@@ -357,7 +363,8 @@ class Visit:
         )
         hides = words[:1] == ("get",) or (words[0] == "kube" and words[1] in _HIDING)
         shown = ("--show-secrets",) if self.site.show_secrets and hides else ()
-        # A user who can search Secret values could guess them one character at a time.
+        # Exclude Secrets from searches while their values are hidden. Otherwise, a user could guess a value one
+        # character at a time.
         skipped = ("--skip-secrets",) if words[:2] == ("kube", "search") and not self.site.show_secrets else ()
         return (*words, *cluster, *self.dataset.options.of(words), *shown, *skipped)
 
@@ -459,8 +466,8 @@ class Visit:
         raise RedirectRequired(self._address_of(name, moment))
 
     def _in_history(self, name: str, wanted: str, moment: Moment, problem: errors.BackstayError | None) -> Moment:
-        """Redirect to the revision that was current at the time `wanted`. Raise `problem` if the history does not cover
-        that time.
+        """Redirect the browser to the revision that was current at the requested time, `wanted`. If etcd's revision
+        history does not cover that time, raise the given `problem`, or `PointNotFound` if there is none.
         """
         if problem is not None and moment.backup is None:
             raise problem

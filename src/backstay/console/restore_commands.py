@@ -44,10 +44,11 @@ def _kube_restore(visit: Visit, moment: Moment, *options: str, given: Sequence[s
 
 
 def keys_back(visit: Visit, keys: Sequence[bytes], moment: Moment, *, overwrites: bool = False) -> str:
-    """Return the command that restores keys that are not Kubernetes objects.
+    """Return the command that restores keys that are not Kubernetes objects. If `overwrites` is true, the command also
+    replaces existing values.
 
-    If `overwrites` is true, the command also replaces existing values. More than `_NAMED` keys are selected by prefix,
-    in which case `overwrites` is ignored.
+    If there are more than `_NAMED` keys, the command selects them by prefix instead of listing them, and `overwrites`
+    is ignored.
     """
     names = [key_text(key) for key in keys]
     if len(names) > _NAMED:
@@ -57,8 +58,8 @@ def keys_back(visit: Visit, keys: Sequence[bytes], moment: Moment, *, overwrites
 
 
 def _prefixes(keys: Sequence[bytes]) -> Words:
-    """Return the `--prefix` options that cover `keys`: their common directory, or the first path segment of each key if
-    they are in several directories.
+    """Return `--prefix` options that together match all of `keys`. If the keys are all in one directory, that directory
+    is the prefix. Otherwise, the first path segment of each key is used.
     """
     directories = {key[: key.rfind(b"/") + 1] for key in keys}
     if len(directories) == 1 and len(*directories) > 1:

@@ -70,10 +70,12 @@ class Search(NamedTuple):
     namespace: str
 
     def find(self, *, in_values: bool, with_deleted: bool) -> Found:
-        """Return the matching objects. Names are searched first, and values only if no name matches. Deleted objects
-        are then included too, unless the query has conditions.
+        """Return the objects that match the search query.
 
-        `in_values` searches only values, and `with_deleted` searches only deleted objects.
+        By default, object names are searched first. If no name matches, the search moves on to the objects' values and,
+        for a query without conditions, to deleted objects.
+
+        Set `in_values` to search only values, or `with_deleted` to search only deleted objects.
         """
         if with_deleted:
             return Found((), {}, deleted=self._deleted())

@@ -60,8 +60,8 @@ def same_words(visit: Visit, state: State, question: Question, found: Found) -> 
 
 
 def _is_plain_search(visit: Visit, state: State, question: Question, found: Found) -> bool:
-    """Check whether the objects were matched in a way that `kube search` supports: by text in their values, or by label
-    and field selectors.
+    """Check whether `kube search` could reproduce this search. It can match objects either by text in their values or
+    by label and field selectors.
     """
     kind, text = question.in_values()
     if visit.given("ns") == WITHOUT_NAMESPACE:

@@ -56,8 +56,8 @@ FRESH_SECONDS = 30.0
 _JUST_READ_SECONDS = 1.0
 _ANSWER_SECONDS = 3.0
 _REUSE_FACTOR = 20
-"""A multiplier that sets how long the latest state is cached: this many times the duration of the lookup, up to
-`FRESH_SECONDS`.
+"""Controls how long the latest state is cached. The cache lifetime is the time that the lookup took multiplied by this
+factor, up to `FRESH_SECONDS`.
 """
 _LISTED = tuple(prefix for prefix in object_names.PREFIXES if prefix not in (object_names.KEYS, object_names.RUNS))
 LIVE = "live"
@@ -77,8 +77,8 @@ class Dataset:
     """The path of the configuration file that defines this cluster; empty if the user specified a source directly."""
     is_repository: bool = False
     backed_up_to: str = ""
-    """For a running etcd, the repository it is backed up to. The repository is used to look up the connection settings
-    in backstay.toml.
+    """If the source is a running etcd, the repository that stores its backups. The repository is used to find etcd's
+    connection settings in backstay.toml.
     """
     has_all_copies: bool = False
     """Whether the repository is selected automatically because the user did not specify one. If so, `source` is the
@@ -94,7 +94,9 @@ class Dataset:
     entries: tuple[Entry, ...] = ()
     """The entries of the cluster's operations record."""
     spans: Sequence[Span] = ()
-    """The gaps and periods without information between the first and last backup, based on the RPOs in the operations record."""
+    """The periods between the first and last backup in which the RPO was exceeded, or which the audit log does not
+    cover. The RPOs are taken from the audit log.
+    """
     listed: frozenset[str] | None = None
     """The names of the metadata files from which `backups` was read, or None before the first read."""
     read_at: float = field(default=float("-inf"))
@@ -109,7 +111,9 @@ class Dataset:
         return self.source == LIVE
 
     def find_spans(self, present_rpo: timedelta | None = None) -> list[Span]:
-        """Compute the value for `spans`. `present_rpo` is used if the operations record does not contain an RPO."""
+        """Find the gaps between backups and the periods without information (see `spans`). The RPOs are taken from the
+        audit log. If the log does not contain an RPO, `present_rpo` is used.
+        """
         if not self.backups:
             return []
         first, last = self.backups[0].time, self.backups[-1].time
@@ -140,9 +144,11 @@ class Incident(NamedTuple):
     missing: Sequence[LostObjects]
     """The objects that were deleted in recent incidents and are still missing."""
     undone: str = ""
-    """A description of the most recent deletion if all of its objects exist again; otherwise empty."""
+    """A description of the most recent deletion, if all of the deleted objects have since been recreated. Otherwise, an
+    empty string.
+    """
     after: str = ""
-    """The `--at` value of the state immediately after the deletion described in `undone`."""
+    """The `--at` value that selects the state immediately after the most recent deletion (see `undone`)."""
 
 
 Status = Callable[[Dataset], ClusterStatus | None]
@@ -176,8 +182,8 @@ class Site:
         self._sources, self._settings, self._keys = replace(sources, in_part=True), settings, keys
 
     def running(self, dataset: Dataset) -> Dataset:
-        """Return a dataset for the running etcd that corresponds to `dataset`. It is used only for comparisons, has no
-        pages and is opened on demand.
+        """Return a dataset that represents the running etcd of the same cluster as `dataset`. It is opened on demand
+        and used only for comparisons, so the console has no pages for it.
         """
         repository = dataset.source if dataset.is_repository else ""
         return Dataset(
@@ -269,8 +275,9 @@ class Site:
     def overview(self, dataset: Dataset) -> tuple[tuple[Backup, ...], ClusterStatus | None]:
         """Return the current backups and status of a repository.
 
-        If the repository cannot be read, another one is used where possible. Otherwise, the list of backups is empty
-        and the status reports the error. The error is raised if the status does not report any repository failure.
+        If the repository cannot be read, switch to another one if possible. Failing that, return an empty list of
+        backups and a status that shows the failure. If the status does not show any repository failure, raise the read
+        error instead.
         """
         source = dataset.source
         try:
@@ -359,7 +366,9 @@ class Site:
         return history
 
     def finds_etcd(self, dataset: Dataset, saved: Objects) -> bool:
-        """Check whether this host can read from a running etcd of the cluster that `saved` belongs to."""
+        """Check whether this host can read from a running etcd that belongs to the same cluster as the backed-up
+        objects in `saved`.
+        """
         with RecentHistory(self._with_its_etcd(dataset), self._settings, self._keys, present_in(saved)) as history:
             return history.live is not None
 
@@ -458,8 +467,8 @@ def _with_configured_etcd(sources: Sources, running: Dataset) -> Sources:
 
 
 def _remember_elsewhere(dataset: Dataset, source: str, backups: Sequence[Backup]) -> None:
-    """Remember backups that belong to another repository. They are addressed by ID, because backups in different
-    repositories can have the same timestamp.
+    """Register backups from another repository so that the console can open them. They are addressed by ID rather than
+    by time, because backups in different repositories can have the same timestamp.
     """
     dataset.elsewhere.update({backup.id: (source, replace(backup, at=backup.id)) for backup in backups})
 

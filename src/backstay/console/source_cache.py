@@ -42,8 +42,10 @@ type _Name = tuple[str, str, str, int]
 
 
 class Group(NamedTuple):
-    """The objects of one kind in one namespace. The name in `identity` is empty; for keys that are not Kubernetes
-    objects, all of its fields are empty.
+    """The objects of one kind in one namespace.
+
+    `identity` specifies the kind and namespace, and its name is empty. For a group of keys that are not Kubernetes
+    objects, all fields of `identity` are empty.
     """
 
     identity: Identity
@@ -60,7 +62,7 @@ class State:
         self.users = 0
         """The number of requests that are reading or waiting for this state."""
         self.is_retired = False
-        """Whether the state has been evicted from the cache, in which case its last user must close it."""
+        """Whether this entry has been evicted from the cache. If so, the last request that uses the entry must close it."""
         self.opened_at = opened_at
         self.file: tuple[int, ...] = ()
         """The inode, size and modification time of the opened file; empty for other sources."""
@@ -213,10 +215,10 @@ class StateCache:
             self._retire(name)
 
     def _is_outdated(self, state: State, dataset: Dataset, revision: int) -> bool:
-        """Check whether a state must be reopened because its file, or the latest revision of a running etcd, may have
-        changed.
+        """Check whether a cached source must be reopened because its data may have changed. This happens if a file is
+        modified or a running etcd reaches a new revision.
 
-        A large state is not reopened until it is older than `LIVE_SECONDS`.
+        A large source is not reopened until it has been open for more than `LIVE_SECONDS`.
         """
         age = self._site.clock.monotonic() - state.opened_at
         if dataset.is_repository or (dataset.is_live and revision) or not (state.is_small or age > LIVE_SECONDS):

@@ -105,7 +105,8 @@ def common_lines(before: Sequence[str], after: Sequence[str]) -> list[tuple[int,
 
 
 def _matches(before: Sequence[str], after: Sequence[str]) -> list[tuple[int, int]]:
-    # For each edit distance, the furthest index reached in `before` on each diagonal (old index minus new index).
+    # The state of the Myers diff algorithm, with one entry per number of edits. Each entry maps a diagonal (old index
+    # minus new index) to the furthest index reached in `before`.
     rounds: list[dict[int, int]] = [{1: 0}]
     steps = 0
     while steps <= _MOST_STEPS + len(before):

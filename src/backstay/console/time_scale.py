@@ -51,7 +51,8 @@ def moved(visit: Visit) -> str:
         shown = visit.moment if name == "at" else visit.moment_of(name)
         number = next((number for number, backup in enumerate(backups) if backup == shown.backup), len(backups) - 1)
         if not shown.is_backup and shown.is_after_backup == (step < 0):
-            step = 0  # The nearest backup in that direction is the one that the state is based on.
+            # The state being shown lies between backups, and a step in this direction leads to `shown.backup` itself.
+            step = 0
         query[name] = backups[min(len(backups) - 1, max(0, number + step))].at
     elif backups:
         scale = Scale.of([backup.time for backup in backups])

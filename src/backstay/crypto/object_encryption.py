@@ -216,8 +216,8 @@ class SealReader:
 
     def __init__(self, header: Header, repository: str, epoch: EpochKey | None, where: str) -> None:
         if (header.suite is Suite.PLAINTEXT) != (epoch is None):
-            # Check the suite, because an attacker without keys could write a plaintext object to an encrypted
-            # repository.
+            # The object's cipher suite must match the repository. Otherwise, an attacker without any keys could add a
+            # plaintext object to an encrypted repository.
             raise damaged(where, f"its encryption method is {header.suite.name}, which this repository does not allow")
         key, prefix, commitment = _derive(epoch, header.salt, repository, header.kind)
         if not hmac.compare_digest(commitment, header.commitment) or prefix != header.prefix:

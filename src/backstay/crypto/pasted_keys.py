@@ -19,7 +19,9 @@ _PEM = re.compile(r"-----BEGIN (?:[A-Z0-9]+ )*PRIVATE KEY-----(?:.*?-----END [A-
 
 
 class Pasted(NamedTuple):
-    """The characters of a key after a prefix such as `AGE-SECRET-KEY-1`, and the line number of the prefix."""
+    """A private key found in pasted text. `letters` is the part after a prefix such as `AGE-SECRET-KEY-1`, and `line`
+    is the number of the line that contains the prefix.
+    """
 
     letters: str
     line: int

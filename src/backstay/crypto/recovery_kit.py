@@ -24,8 +24,8 @@ class RecoveryKit:
 
     @property
     def is_replacement(self) -> bool:
-        """Whether this kit replaces an earlier one. A replacement kit must not be accepted for a repository that does
-        not already trust the kit's root key.
+        """Whether this recovery kit was created to replace an earlier one. Such a kit must be accepted only for
+        repositories that already trust its root key.
         """
         return _derived_identity(self.root) in self.identities
 
@@ -38,8 +38,9 @@ def new_kit(entropy: Callable[[int], bytes]) -> RecoveryKit:
 def new_replacement_kit(entropy: Callable[[int], bytes]) -> RecoveryKit:
     """Generate a recovery kit that replaces an earlier one.
 
-    The identity is derived from the root key, so a replacement kit can be recognised from its two keys alone, even if
-    they were retyped from a printout.
+    A kit contains a root key and a private key for decrypting backups. In a replacement kit, the private key is derived
+    from the root key. The two keys alone therefore show that a kit is a replacement, even if they were retyped from a
+    printout.
     """
     root = SigningKey(entropy(SEED_SIZE))
     return RecoveryKit(root, (_derived_identity(root),))

@@ -154,8 +154,8 @@ def read_document(
     """Verify and parse a signed document. Raise `SignatureWrong` if the signature is invalid, or `ObjectDamaged` if
     `data` is not a signed document.
 
-    `parse` replaces `parse_object` as the parser for the first line. `is_checked` skips signature verification, and
-    must be set only for exactly the same bytes that this function has already accepted.
+    `parse` is an optional parser for the first line; the default is `parse_object`. Setting `is_checked` skips
+    signature verification. Set it only if this function has already verified exactly the same bytes.
     """
     lines = data.split(b"\n")
     if len(data) > LARGEST_DOCUMENT or len(lines) != 3 or lines[2]:

@@ -135,10 +135,10 @@ class AgentRun(BaseRun):
             self._extra_backups().find_in_archive()
 
     def save_deleted(self, report: AgentReport, *, has_backed_up: bool = False) -> AgentReport:
-        """Save an extra backup of the data as it was before the detected deletions, and send a notification. Return
-        `report` with the extra backup added.
+        """Take an extra backup of the data as it was before the detected deletions, and send a notification. Return a
+        copy of `report` that includes the extra backup.
 
-        `has_backed_up` indicates that the backups in `report` were taken after the deletions were detected.
+        Set `has_backed_up` if the backups already in `report` were taken after the deletions were detected.
         """
         if not self._has_checked:
             return report
@@ -183,8 +183,8 @@ class AgentRun(BaseRun):
         self._alerts.alert_silent_hosts(self._turns.silent_hosts(self._clock.now()), shared, has_turn=report.has_saved)
 
     def put_heartbeats(self, report: AgentReport) -> None:
-        """Write heartbeats that inform the other hosts of this run and its alerts. This is skipped if it is another
-        host's turn or if the heartbeats are already up to date.
+        """Write heartbeats that inform the other hosts of this run and its alerts. Nothing is written if it is another
+        host's turn to take the backup, or if the heartbeats are already up to date.
         """
         sent = sent_alerts(self._state, self._cluster.name)
         if report.turn_of or sent == self._alerts_in_heartbeat:
@@ -221,7 +221,7 @@ class AgentRun(BaseRun):
         self._alerts.alert_results(report, self._promise)
 
     def defragment(self, report: AgentReport) -> None:
-        """Run the scheduled defragmentation that `back_up` claimed, and send any resulting alert."""
+        """Run the scheduled defragmentation if this host claimed it during `back_up`, and send any resulting alert."""
         if self._cluster.defragment is None:
             self._alerts.end_switched_off(DEFRAGMENTATION)
         elif self._defragmentation is not None:
@@ -293,7 +293,8 @@ class AgentRun(BaseRun):
             measured += silence_samples(name, current_silence(self._cluster, self._access, self._clock.now()))
         if file := self._metrics_file():
             self._write_metrics(file, exposition(measured))
-        # If this run does not know a repository's last backup time, the Pushgateway must keep its existing value.
+        # Replace the whole Pushgateway group only if this run knows the last backup time of every repository.
+        # Otherwise, the Pushgateway must keep its existing values for the missing ones.
         known = sum(sample.metric is LAST_SUCCESS for sample in measured)
         self._push_metrics(measured, replaces_group=known == len(self._cluster.places))
 
@@ -445,8 +446,8 @@ class AgentRun(BaseRun):
         return Turns(self._promise, _repositories(self._copies), ThreadedWorkers(), failing)
 
     def _agent(self, turns: Turns | None = None, drilled: Collection[str] = ()) -> Agent[ReadCluster]:
-        """Create the `Agent` that takes the backups. For the repositories in `drilled`, reading back the new backup is
-        left to the drill.
+        """Create the `Agent` that takes the backups. It does not read back the new backup in the repositories listed in
+        `drilled`, because a drill (restore test) will do that.
         """
         return Agent(
             self._promise,
@@ -469,8 +470,9 @@ class AgentRun(BaseRun):
         """Check whether an operator may be restarting a static pod by temporarily moving its manifest, as the kubeadm
         documentation recommends.
 
-        The result is true for `_RESTART_TAKES` after the manifest was first found to be missing, even if the manifest
-        is back by then. The pod needs that time to start, and the backup has to be retried.
+        A grace period of `_RESTART_TAKES` starts when the manifest is first found to be missing. The result stays true
+        for the whole period, even if the manifest is put back, because the pod needs time to start and the backup has
+        to be retried.
         """
         now = self._clock.now()
         since = self._memory.manifest_missed
@@ -482,7 +484,8 @@ class AgentRun(BaseRun):
         missed = (since or now) if is_away else None
         if missed != since:
             self._save_memory(replace(self._memory, manifest_missed=missed), before=self._memory)
-        # Check that the timestamp was saved. If the disk is full, every run would otherwise start a new grace period.
+        # Grant the grace period only if its start time was saved. Otherwise, every run on a full disk would start a new
+        # grace period.
         return since is None and self._journal.load().manifest_missed is not None
 
     def _find_triggers(self, names: Collection[str]) -> Triggers:

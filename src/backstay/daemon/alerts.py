@@ -128,8 +128,8 @@ def alert_invalid_configuration(
         alert = tuple(_valid_receivers(settings.get("alert", "")))
         configuration = Configuration(clusters={}, repositories={}, tiers={}, state_dir=state, alert=alert)
         access = access.of(configuration)
-        # Alert only for clusters that this host has already backed up, because an error in a first draft does not need
-        # an alert.
+        # Alert only for clusters that this host has already backed up. An error in a configuration that is still being
+        # set up does not need an alert.
         for directory in sorted(StateDirectory(access.state_directory).clusters.iterdir()):
             if directory.name == cluster or (not cluster and directory.name in text):
                 Alerts(configuration, directory.name, access, reporter).alert_error(problem)
@@ -180,8 +180,8 @@ class Alerts:
         self._is_expecting = False
         self.status = ExitStatus.OK
         self.is_restart_likely = False
-        """If true, new problems that a restart could explain are recorded without an alert. A later run sends the alert
-        if they persist.
+        """Whether a restart may be the cause of new problems. If true, problems that a restart could explain are
+        recorded without an alert, and a later run sends the alert if they persist.
         """
         self.sent_elsewhere: frozenset[str] = frozenset()
         """The alerts that the cluster's other hosts have already sent."""
@@ -225,7 +225,7 @@ class Alerts:
         self.send(BREAKS, run_problems.of_breaks(report))
         is_reported = self.send(BACKUPS, run_problems.of_backups(report))
         if missed_since is not None and report.has_saved and not is_reported:
-            # No alert was sent, so the backups were missed because no run started, not because a run failed.
+            # Backups were missed, but no failure alert was sent. The runs therefore did not fail; they never started.
             text = (
                 f"{socket.gethostname()} did not take a backup for {span_text(report.started - missed_since)} because "
                 "the host was down or its timer did not run. A new backup has now been taken.\n"
@@ -256,7 +256,7 @@ class Alerts:
 
     def alert_silent_hosts(self, silent: Sequence[Heartbeat] | None, shared: Sequence[str], *, has_turn: bool) -> None:
         """Send an alert about hosts that have stopped sending heartbeats. All remaining hosts detect this at the same
-        time, so only the host whose turn it is sends the alert.
+        time, so to avoid duplicates, a host sends the alert only if it is that host's turn (`has_turn`).
         """
         is_news = silent is not None and (has_turn or not silent)
         self.send(HOSTS, run_problems.of_silent_hosts(silent or (), shared) if is_news else None)
@@ -272,8 +272,8 @@ class Alerts:
             self.send(STALLED_ARCHIVE, check() if is_due else None)
 
     def resolve_archive_alerts(self, *, keeps_changes: bool) -> None:
-        """Resolve the alerts for a change archive that is no longer configured. If `keeps_changes` is true, alerts
-        about timer-based archiving stay open.
+        """Resolve the open alerts of a change archive that is no longer configured. If `keeps_changes` is true, changes
+        are still archived by the timer, so alerts about that archiving stay open.
         """
         if present_problems(self._state, self._cluster, SystemClock().now()):
             return  # `backstay archive` is running even though it is not configured.
@@ -283,13 +283,13 @@ class Alerts:
             self.send(topic, ProblemSet(is_switched_off=True) if codes and not is_of_timer else None)
 
     def open_topics(self) -> list[Topic]:
-        """Return the alert topics that have an open problem on this host or an alert from another host."""
+        """Return the alert topics for which this host has an unresolved problem or another host has sent an alert."""
         elsewhere = {alert.partition(" ")[0] for alert in self.sent_elsewhere}
         return [topic for topic in TOPICS if topic.name in elsewhere or self._present_codes(topic)]
 
     def send(self, topic: Topic, problem_set: ProblemSet | None) -> bool:
-        """Send any message that is due for `topic`, and return whether a delivery was attempted. `problem_set` is None
-        if there is no new information.
+        """Send any alert message that is due for `topic`, and return whether a delivery was attempted. `problem_set`
+        contains the topic's current problems, or is None if there is no new information about them.
         """
         now = SystemClock().now()
         was_due = False
@@ -357,8 +357,8 @@ class Alerts:
             raise
 
     def _alarms(self, topic: Topic) -> dict[Receiver | None, Alarm]:
-        """Return an `Alarm` for each receiver. The first one also stores the state that `status` reads, so it exists
-        even if no receivers are configured.
+        """Return an `Alarm`, which sends alerts and stores their state, for each receiver. `status` reads the state of
+        the first `Alarm`, so one is returned even if no receivers are configured.
         """
         if self._is_silent:
             return {}

@@ -122,8 +122,8 @@ class Archives(Closing):
             thread.join()
 
     def _alert(self) -> None:
-        """Pass on problems as soon as they change, and again every minute, because the last delivery may have failed or
-        a daily reminder may be due.
+        """Report archiving problems to the alerting code whenever they change. Unchanged problems are reported again
+        every minute, because the last alert may not have been delivered or a daily reminder may be due.
         """
         reported: dict[str, tuple[tuple[str, ...], float]] = {}
         is_over = False
@@ -176,8 +176,10 @@ class Archives(Closing):
 
 
 def _problem_set_of(archives: Sequence[_Reports], now: float, scale: float) -> ProblemSet | None:
-    """Return the archiving problems that have persisted long enough for an alert. If there are none, return an empty
-    set once every archive is known to be working, and None until then.
+    """Return the archiving problems that have persisted long enough for an alert.
+
+    An empty set means that every archive is known to be working. None means that there is nothing to alert on, but some
+    archive is not yet known to be working.
     """
     failing = [reports for reports in archives if (now - reports.failing_since) * scale >= reports.grace_period]
     found = [

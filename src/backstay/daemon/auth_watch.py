@@ -45,8 +45,9 @@ to apply it, for example during a rolling upgrade from 3.4.
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AuthWatch:
-    """The check for changes to etcd's users and roles during one run. `copies` are the repositories whose last backup
-    did not fail. The methods do not raise errors.
+    """Detects changes to etcd's users and roles during one backup run. Its methods do not raise errors.
+
+    `copies` lists the repositories in which the last backup did not fail.
     """
 
     cluster: str
@@ -56,8 +57,8 @@ class AuthWatch:
     clock: Clock
 
     def is_backup_due(self, newest: datetime | None, *, is_requested: bool) -> bool:
-        """Check etcd's auth revision and return whether this host must take a backup. `newest` is the time of the
-        latest backup known to this host.
+        """Check whether this host must take a backup because etcd's auth revision has changed. `newest` is the time of
+        the latest backup known to this host.
         """
         state = outcome(lambda: auth_state(self.connect()))
         if not isinstance(state, str):
@@ -77,17 +78,21 @@ class AuthWatch:
         if memory.noticed is None:
             return memory, False
         if memory.claimed is not None and abs(now - memory.claimed) < BETWEEN_BACKUPS:
-            # The run that made the claim may have been killed before taking the backup.
+            # This host has already claimed the task of taking the backup, but that run may have been killed first. Take
+            # the backup now unless one has been taken since the claim.
             return memory, newest is None or newest < memory.claimed
-        # Claim the repositories sequentially so that two hosts cannot each win the claim in a different repository.
+        # Hosts compete for this backup by writing a claim to each repository. Write the claims one at a time, so that
+        # two hosts cannot both win in different repositories.
         for copy in self.copies:
             if self._in_each([copy], partial(_claim, lambda notes, key: notes.claim_auth_backup(now, key))):
                 return memory, False
         return replace(memory, claimed=now), True
 
     def _first_sighting(self, state: str, before: AuthMemory | None, now: datetime) -> datetime:
-        """Return the time at which any host first observed the auth state `state`. Old claims are ignored, because a
-        restore can cause the same revision to be reused.
+        """Return the time at which any host first saw etcd's users and roles in the given `state`.
+
+        Hosts record such observations in the repositories. Old observations are ignored, because etcd can reuse the
+        same auth revision after a restore.
         """
         claims = self._in_each(self.copies, partial(_claim, lambda notes, key: notes.claim_auth_state(state, now, key)))
         times = (claim.time for claim in claims if before is None or claim.time > before.checked - _CLOCKS_DIFFER)
@@ -104,8 +109,8 @@ class AuthWatch:
     def _in_each[Result](
         copies: Sequence[RepositoryCopy], work: Callable[[RepositoryCopy], Result | None]
     ) -> list[Result]:
-        """Run `work` for each repository in parallel and return the successful results. If no repository responds, this
-        host proceeds without coordination.
+        """Run `work` for each repository in parallel and return the successful results. If no repository responds, the
+        result is empty, and this host proceeds without coordinating with the other hosts.
         """
         results = ThreadedWorkers().work({copy.name: partial(work, copy) for copy in copies}, _WAIT_SECONDS)
         return [one for one in results.values() if one is not None and not isinstance(one, errors.BackstayError)]

@@ -77,7 +77,9 @@ class BaseRun(ABC):
 
     @contextmanager
     def reporting_errors(self) -> Iterator[None]:
-        """If the block raises an exception other than `RunAtWork`, send an alert and then publish the failure in the metrics."""
+        """Report an exception from the block by sending an alert and then publishing the failure in the metrics.
+        `RunAtWork` is not reported, because it only means that another run is in progress.
+        """
         try:
             with self._alerts.guarding():
                 yield
@@ -105,8 +107,8 @@ class BaseRun(ABC):
                 self._remove_leftovers()
                 yield
             except Terminated:
-                # The run timed out, so leave the attempt open for the next run to report. Ctrl-C is deliberate and is
-                # not reported.
+                # The run timed out. Leave it recorded as unfinished, so that the next run reports it. Ctrl-C is not
+                # handled this way, because a deliberate interruption should not be reported.
                 is_terminated = True
                 raise
             finally:
@@ -208,7 +210,7 @@ class BaseRun(ABC):
     def _samples(self, archives: Mapping[str, ArchiveReport]) -> list[Sample]:
         storages = {copy.name: copy.place for copy in promise_of(self._cluster).copies}
         measured = samples(self._promise, storages, self._memory, self._clock.now(), self.role, archives)
-        # The next run may already have started, and its deadline must not be shortened.
+        # Check whether the next run has already started, so that this run does not publish a shorter deadline for it.
         return [*measured, self._deadline(is_running=self._journal.is_locked(is_maintainer=self.role == MAINTAINER))]
 
     def _deadline(self, *, is_running: bool) -> Sample:
@@ -221,8 +223,8 @@ class BaseRun(ABC):
         return Sample(REPORT_DEADLINE, (self._cluster.name, self.role), (self._clock.now() + allowed).timestamp())
 
     def _publish_start(self) -> None:
-        """Extend the report deadline metric for this run, leaving all other metrics unchanged. Errors are ignored here
-        and reported at the end of the run.
+        """Update the metric that gives the deadline for this host's next report, to allow time for this run. All other
+        metrics are left unchanged. Errors are ignored here because they are reported at the end of the run.
         """
         if file := self._metrics_file():
             with suppress(errors.BackstayError):

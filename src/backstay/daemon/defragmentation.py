@@ -35,8 +35,8 @@ lazy from backstay.findings.backups import DEFRAGMENTATION_FAILED, DEFRAGMENTATI
 
 
 class ScheduledDefragmentation:
-    """The scheduled defragmentation for one run. Call `prepare` before the backups and `carry_out` after them, while
-    holding the run lock. Neither method raises errors.
+    """The scheduled defragmentation during one `backstay run`. While holding the run lock, call `prepare` before taking
+    the backups and `carry_out` afterwards. Neither method raises errors.
     """
 
     def __init__(
@@ -62,8 +62,8 @@ class ScheduledDefragmentation:
         """The entries to add to the operations record."""
 
     def prepare(self, *, may_wait: bool) -> bool:
-        """Claim the defragmentation round that is due, and return whether it needs a backup first. `may_wait` indicates
-        that another run will follow soon.
+        """If a scheduled defragmentation is due, claim it for this host. Return whether a backup must be taken before
+        defragmenting. `may_wait` indicates that another scheduled run will follow soon.
         """
         last = read_last_defragmentation(self._state, self._cluster.name)
         if last.is_unfinished and last.start is not None:
@@ -72,8 +72,8 @@ class ScheduledDefragmentation:
             return False
         assert self._cluster.defragment is not None
         start = due_start(self._cluster.defragment, last.start, self._clock.now())
-        # Skip the round while alerts are silenced: during planned maintenance, an operator may stop one member while
-        # defragmentation blocks another.
+        # Do not defragment while alerts are silenced for planned maintenance. An operator might stop one member while
+        # another is blocked by defragmentation.
         if start is None or self._alerts.is_silenced():
             return False
         try:
@@ -83,7 +83,9 @@ class ScheduledDefragmentation:
             return False
 
     def carry_out(self, report: AgentReport) -> None:
-        """Run the claimed defragmentation round if `report` contains a verified backup, and send any resulting alert."""
+        """Run the defragmentation round that this host has claimed, and send any resulting alert. The round runs only
+        if `report` shows that a verified backup was taken.
+        """
         if self._waiting is not None:
             self._run(self._waiting, report)
         if self._problem_set is None and not open_problems(self._state, self._cluster.name, (DEFRAGMENTATION,)):
@@ -167,7 +169,8 @@ class ScheduledDefragmentation:
         self._problem_set = ProblemSet.of([Problem(code=DEFRAGMENTATION_FAILED.code, evidence=evidence, remedy=remedy)])
         # Send the alert first, because this run may also be killed.
         self._alerts.send(DEFRAGMENTATION, self._problem_set)
-        # If this host has no claim, the next run either retries or finds that another host has succeeded.
+        # Record the failure only if this host has claimed the round. Otherwise, the next run either retries or finds
+        # that another host has succeeded.
         if self._has_claim:
             self._store(start, "failed")
             now = self._clock.now()

@@ -48,8 +48,9 @@ check due.
 SHORT_INTERVAL = timedelta(seconds=45)
 DEADLINE_SECONDS = 30.0
 HASHES_SHOW = (timedelta(minutes=10), timedelta(minutes=20))
-"""The period after a backup in which the members' hashes are expected to become comparable. Kubernetes takes up to 10
-minutes to compact the backup's latest write, and it can take another 5 minutes before the hashes can be compared.
+"""The time window after a backup in which it should become possible to compare the members' hashes. Kubernetes takes up
+to 10 minutes to compact etcd's history up to the backup's latest write. It can then take another 5 minutes before the
+hashes can be compared.
 """
 _WITHOUT_CAUSE = (*ABSENCES, "etcd-unstable", "etcd-crashes", "process-starved", "slow-disk", "slow-network")
 _MOST_FACTS = 6
@@ -57,8 +58,10 @@ _MOST_FACTS = 6
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EtcdWatch:
-    """The periodic etcd health check. `root` is the host's root directory. `alerts` is separate from the run's own
-    instance so that a delivery failure does not affect the run's exit status.
+    """The periodic etcd health check. `root` is the host's root directory.
+
+    The check has its own alert sender (`alerts`) instead of sharing the run's, so that a failed delivery does not
+    affect the run's exit status.
     """
 
     cluster: Cluster
@@ -126,11 +129,11 @@ class EtcdWatch:
 def with_answer(
     problem_set: ProblemSet, answer: EtcdAnswer, reported: Sequence[Problem], *, is_outage_alerted: bool
 ) -> ProblemSet:
-    """Merge this run's etcd probe result into `problem_set`. The probe is taken into account even if the health check
-    failed.
+    """Update `problem_set` with the result of this run's etcd probe, even if the health check failed.
 
-    An outage is reported once it has persisted. It is reported immediately if there is also a problem that is not yet
-    in `reported`, because that problem may be the cause. It is not reported again if `is_outage_alerted` is set.
+    An outage is normally reported only after it has persisted. If there is also a new problem (one that is not in
+    `reported`), the outage is reported immediately, because that problem may be its cause. If `is_outage_alerted` is
+    set, the outage is not reported again.
     """
     if answer.serves_here or any(problem.code in ABSENCES for problem in problem_set.problems):
         return problem_set
@@ -155,9 +158,9 @@ def check_interval(*, has_open_problem: bool, backup_age: timedelta | None) -> t
     """Return the interval between etcd health checks. `backup_age` is the age of the latest backup, or None if there
     are no members to compare.
 
-    The interval is shorter while a problem is open, and while the members' hashes are expected to become comparable.
-    With the usual interval, a two-minute timer would check only every six minutes and could miss the compaction that
-    covers the backup.
+    The interval is shorter while a problem is open. It is also shorter during the period after a backup in which
+    Kubernetes compacts the backed-up revisions and the members' hashes become comparable. With the usual interval, a
+    two-minute timer would check only every six minutes and could miss that compaction.
     """
     earliest, latest = HASHES_SHOW
     awaits_hashes = backup_age is not None and earliest <= backup_age < latest
@@ -165,8 +168,8 @@ def check_interval(*, has_open_problem: bool, backup_age: timedelta | None) -> t
 
 
 def _after_failed_check(error: errors.BackstayError, last: EtcdHealth | None) -> ProblemSet:
-    """Return the problems to report after a failed health check, so that the `last` result is not mistaken for the
-    current state. Two consecutive timeouts trigger an alert.
+    """Return the problems to report when a health check could not be completed. The failure is reported so that the
+    previous result (`last`) is not mistaken for the current state. Two consecutive timeouts trigger an alert.
     """
     is_late = isinstance(error, errors.CopyLate)
     why = f"it timed out after {DEADLINE_SECONDS:g} seconds" if is_late else str(error)
@@ -179,11 +182,11 @@ def _after_failed_check(error: errors.BackstayError, last: EtcdHealth | None) ->
 
 
 def _problems_of(findings: Sequence[Finding], marked: Sequence[tuple[str, str]]) -> Iterator[Problem]:
-    """Yield one problem per finding code. Findings are grouped because, for example, a host's certificates usually
-    expire on the same day.
+    """Yield one problem for each finding code. Findings with the same code are combined because they often occur
+    together. For example, a host's certificates usually expire on the same day.
 
-    `marked` lists the unusual values from the `doctor` report and their locations. They are appended to findings that
-    do not identify a cause.
+    `marked` lists the values that `doctor` highlighted as unusual, each with its location. These values are added as
+    details to findings that do not identify a cause.
     """
     for code in dict.fromkeys(finding.code for finding in findings):
         first, *others = (finding for finding in findings if finding.code == code)

@@ -46,8 +46,11 @@ class UnitResult(NamedTuple):
 
     @property
     def needs_no_alert(self) -> bool:
-        """Whether the alert can be skipped. This is the case if the run reported its own error, or if the result is
-        `success`. A `success` result means that the next run has already started and will report a killed run itself.
+        """Whether the alert about the failed unit can be skipped. This applies in two cases:
+
+        * The run has already reported its own error.
+        * systemd's result is `success`. The next run has then already started, and it reports the previous run if that
+          was killed.
         """
         is_own = self.status.isdecimal() and ExitStatus.USAGE <= int(self.status) < _FIRST_OF_SYSTEMD
         return self.result == "success" or (self.result == "exit-code" and is_own)

@@ -32,7 +32,9 @@ class MaintainerRun(BaseRun):
         return {name: wants_rebuild(self._promise, self._memory.of(name), now) for name in self._cluster.places}
 
     def check_options(self) -> None:
-        """Raise an error if the identity is invalid or if an option requests a backup."""
+        """Raise an error if the private key (identity) is invalid, or if --now or --test is given. Those options
+        request a backup, and `run` does not take backups when it is given a private key.
+        """
         self._access.identities()
         if self._options.is_manual:
             option = "--test" if self._options.is_test else "--now"
@@ -81,16 +83,16 @@ class MaintainerRun(BaseRun):
         return RunResult(report=report, role=self.role, restored=None, status=self._status_of(report))
 
     def publish_metrics(self) -> None:
-        # A maintenance run does not assess backup health. The agent's assessment covers what it finds in the
-        # repositories.
+        # A maintenance run does not assess backup health. The hosts that take backups do that, and their assessment
+        # includes what maintenance finds in the repositories.
         problems = open_problems(self._state, self._cluster.name, (MAINTENANCE,))
         measured = self._samples(archives={})
         measured += problem_samples(self._cluster.name, ((problem.copy, problem.code) for problem in problems))
         if file := self._metrics_file():
             # Omit the series that the agent also writes, because the agent runs more often and has newer values.
             self._write_metrics(file, exposition(measured, without=series_beside(file)))
-        # Always replace the group. A maintenance host may never know the last backup time, and a resolved problem would
-        # otherwise stay in the metrics.
+        # Always replace the whole Pushgateway group, so that resolved problems disappear from the metrics. This cannot
+        # wait until the last backup time is known, because a maintenance host may never know it.
         self._push_metrics(measured, replaces_group=True)
 
 

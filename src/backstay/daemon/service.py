@@ -28,8 +28,10 @@ _LONGEST_PAUSE_SECONDS = LONGEST_SERVICE_PAUSE.total_seconds()
 
 
 def serve(options: RunOptions, show: Callable[[RunResult], None], reporter: Reporter, clock: Clock) -> None:
-    """Perform a run every minute, showing the result of the first run and of later runs that did work. Raise
-    `RunAtWork` if a service is already running; errors from the first run are propagated.
+    """Run the backup service, which starts a run every minute. The result of the first run is always shown, and later
+    results are shown only if the run did some work.
+
+    Raise `RunAtWork` if a service is already running. Errors from the first run are propagated.
     """
     resolve_lazy_imports()
     options = replace(options, is_service=True)

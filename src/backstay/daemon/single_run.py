@@ -35,7 +35,8 @@ def back_up_now(options: RunOptions, reporter: Reporter) -> AgentReport:
     try:
         run_once(load_run(options, reporter), results.append)
     except errors.RunAtWork:
-        # This run waited for `copy --switch` and must be repeated with the new repository location.
+        # `copy --switch` changed the repository location while this run was waiting, so repeat the run with the new
+        # location.
         run_once(load_run(options, reporter), results.append)
     report = results[0].report
     assert isinstance(report, AgentReport)
@@ -43,9 +44,12 @@ def back_up_now(options: RunOptions, reporter: Reporter) -> AgentReport:
 
 
 def _run_agent(run: AgentRun, show: Show, archives: Archives | None) -> ExitStatus:
-    # Archive changes first and then every 90 seconds, before etcd compacts them.
+    # Archive etcd's changes at the start of the run and then every 90 seconds, so that they are saved before etcd
+    # compacts them.
     with run.attempt(), run.keeping_changes():
-        run.check_deletions()  # Detect deletions first, while this host still has the key list of the previous backup.
+        # Detect deletions before taking the backup, because the new backup replaces this host's key list from the
+        # previous one.
+        run.check_deletions()
         report = run.back_up()
         report = run.save_deleted(report, has_backed_up=True)
         # A drill can take a long time or be killed, so report the backup results first: to the operators, and then to
@@ -54,17 +58,22 @@ def _run_agent(run: AgentRun, show: Show, archives: Archives | None) -> ExitStat
         run.put_heartbeats(report)
         report = run.resume_changes(report)
         report = run.drill_and_delete(report)
-        if report.has_saved:  # Check again, because no other scheduled run could start while this one was working.
+        # Check for deletions again, because no other scheduled run could start and check during the backup.
+        if report.has_saved:
             run.check_deletions()
             report = run.save_deleted(report)
         run.alert_about_checks(report)
         run.defragment(report)  # Defragment only after the required backup has been verified.
-        # This follows the alerts because it reports only the problems that they do not cover.
+        # Assess backup health after the alerts above, because the assessment only alerts about problems that they do
+        # not cover.
         run.renew_verdict(report)
-        run.put_heartbeats(report)  # Update the heartbeats again so that other hosts do not repeat the later alerts.
-    run.keep_archives(archives)  # This follows the backup because a change archive starts from a backup.
+        # Write the heartbeats again so that other hosts see the alerts sent since the last write and do not repeat
+        # them.
+        run.put_heartbeats(report)
+    run.keep_archives(archives)  # Archive after the backup, because a change archive needs a backup to start from.
     show(run.result(report))
-    # This runs late and without the lock so that an unhealthy etcd cannot delay a backup or its result.
+    # Check etcd's health late in the run and without holding the lock, so that an unhealthy etcd cannot delay a backup
+    # or its result.
     run.watch_etcd()
     run.publish_metrics()  # Metrics are published last because they include the problems from all phases.
     return run.exit_status(report)
@@ -99,4 +108,4 @@ def _is_maintainer(access: Access) -> bool:
     try:
         return bool(access.identities() or access.passphrase or access.asks_services)
     except errors.BackstayError:
-        return True  # The maintenance run will reject the invalid identity and send an alert.
+        return True  # Run maintenance anyway, so that it rejects the invalid private key and sends an alert.

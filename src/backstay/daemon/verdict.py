@@ -72,7 +72,9 @@ class RunVerdict:
         self._spool().add(entries_of_killed_run(began, self._cluster.places))
 
     def add_to_record(self, entries: Sequence[Entry]) -> None:
-        """Queue `entries` so that `renew` writes them to the operations record. The caller must hold the run lock."""
+        """Queue `entries` for the audit log. They are written later by `renew`. The caller must hold the lock for the
+        scheduled run.
+        """
         if entries:
             self._spool().add(entries)
 
@@ -89,7 +91,8 @@ class RunVerdict:
             return None
         spool = self._spool()
         spool.add(entries_of_run(report, self._cluster.plain_copies))
-        # Until the other host has taken its backup, the shared repositories lag behind the remaining ones.
+        # Another host is taking the backup that is due. Do not evaluate the status yet, because the repositories shared
+        # with that host lag behind the others until it has finished.
         if report.turn_of:
             return None
         wiring = replace(wiring, reporter=SilentReporter(), reads_only_new=True)

@@ -20,7 +20,7 @@ class Claim(Enum):
 
     OWN = auto()
     TAKEN = auto()
-    """Another host has claimed the round and is either still running it or has failed."""
+    """Another host has claimed this defragmentation round. That host is still defragmenting, or its attempt has failed."""
     DONE = auto()
 
 

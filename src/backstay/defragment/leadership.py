@@ -25,7 +25,8 @@ def hand_over(options: ConnectionOptions, planned: Round, leader: Turn, clock: C
         last = client.maintenance.status().raft_index
         if not transfers_leadership((last - first) / _SAMPLE_SECONDS, must_follow=must_follow):
             return ""
-        # Wait for the next commit, because a client that writes periodically is idle immediately afterwards.
+        # Transfer leadership just after the next commit, because a client that writes at regular intervals is idle at
+        # that moment.
         for _ in poll(clock, timeout=_IDLE_SECONDS, interval=_POLL_SECONDS):
             if client.maintenance.status().raft_index != last:
                 break

@@ -117,8 +117,9 @@ def _locked(path: Path) -> Iterator[os.stat_result]:
 def _content(database: Database) -> Callable[[], Buckets]:
     """Return a function that yields the buckets to copy.
 
-    If the key versions have gaps, compacted records are omitted, because etcd would otherwise compute incorrect version
-    numbers. They are kept if etcd has already stored incorrect versions.
+    Gaps in a key's version numbers would make etcd compute incorrect versions, so compacted records are omitted if
+    there is such a gap. However, if etcd has already stored incorrect versions, all records are copied, because a
+    repair would delete history.
     """
     gap = last_version_gap(database)
     return partial(compacted_buckets if gap and not is_miscounted(database, gap) else _buckets, database)

@@ -1,9 +1,10 @@
 """Defragment a running cluster, one member at a time.
 
 etcd keeps defragmenting even after its client has timed out. The next member therefore starts only after the previous
-one has reported success and is serving reads again, and a timeout aborts the round. Concurrent rounds would make two
-members unavailable, so they are prevented by a lock key with a lease (`LOCK`). If etcd is out of space, the key cannot
-be written and the round runs without the lock.
+one has reported success and is serving reads again. A timeout aborts the whole round.
+
+Two concurrent rounds would make two members unavailable, so each round holds a lock: the key `LOCK`, attached to a
+lease. If etcd is out of space, that key cannot be written, and the round runs without the lock.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -62,7 +63,8 @@ def plan_round(options: ConnectionOptions, clock: Clock) -> Round:
             members = client.cluster.members().members
         except errors.BackstayError as problem:
             if isinstance(problem, WITHOUT_LEADER):
-                # `_planned` raises a more helpful error that identifies the unhealthy member.
+                # If the cluster has no leader, try planning with a non-linearizable member list. This raises a more
+                # helpful error, which identifies the unhealthy member.
                 _planned(client.cluster.members(linearizable=False).members, options, clock)
             raise
     return _planned(members, options, clock)
@@ -169,8 +171,8 @@ def _defragment(options: ConnectionOptions, turn: Turn, clock: Clock, *, must_fo
             after = _size_when_serving(client)
             if after is not None:
                 return Defragmented(turn.name, str(turn.endpoint), turn.size, after, clock.monotonic() - begun)
-            # Keep waiting only while the member responds to status requests, because this host cannot take backups or
-            # send alerts during the wait.
+            # This host cannot take backups or send alerts while it waits. Give up early if the member stops responding
+            # to status requests.
             with suppress(errors.BackstayError):
                 client.maintenance.status()
                 last_response = clock.monotonic()

@@ -11,7 +11,9 @@ from backstay.defragment.plan import Round, Turn
 from backstay.errors.suggest import advice
 
 HEAD_START = timedelta(minutes=5)
-"""How long other hosts wait for the leader's host to claim a round, because only that host can check the leader's disk space."""
+"""How long the other hosts wait so that the etcd leader's host can claim a defragmentation round first. That host has
+priority because no other host can check the leader's disk space.
+"""
 LEAST_RECLAIMED_BYTES = 10_000_000
 BUSY_WRITES_PER_SECOND = 30
 _QUORUM_WITHOUT_ONE = 3
@@ -89,7 +91,7 @@ def transfers_leadership(writes_per_second: float, *, must_follow: bool) -> bool
 
 
 def waits_for_leader(age: timedelta, *, leader: DiskSpace, has_local_member: bool) -> bool:
-    """Check whether this host should still wait for the leader's host to claim a defragmentation round that became due
-    `age` ago.
+    """Check whether this host should still leave a scheduled defragmentation to the leader's host, which gets the first
+    chance to claim it. `age` is the time since the defragmentation became due.
     """
     return has_local_member and leader is DiskSpace.UNKNOWN and age < HEAD_START

@@ -34,7 +34,9 @@ class MemberSpace(NamedTuple):
 
 
 def urgency_of(members: Iterable[MemberSpace], *, has_no_space: bool) -> str:
-    """Return the reason why a compaction cannot wait, or an empty string if it can."""
+    """Return the reason why compaction is urgent (etcd is running out of quota or disk space), or an empty string if it
+    is not urgent.
+    """
     if has_no_space:
         return "etcd has a NOSPACE alarm"
     for member in members:

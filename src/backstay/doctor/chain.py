@@ -11,7 +11,9 @@ from enum import Enum, IntEnum, auto
 
 
 class Link(IntEnum):
-    """A layer in the dependency chain of a request. Each layer depends on the layers with higher values."""
+    """One of the layers that a kubectl request depends on, from kubectl itself down to the host. Each layer depends on
+    those listed after it, which have higher values.
+    """
 
     KUBECTL = auto()
     API_SERVER = auto()
@@ -24,25 +26,31 @@ class Link(IntEnum):
 
 
 class Role(Enum):
-    """What a fault implies about its layer in the dependency chain."""
+    """What a fault implies about the layer in which it was found. A layer is one step in the request path from kubectl
+    down to the disk.
+    """
 
     URGENT = auto()
-    """An operation is unfinished, or a restart would lose data. This takes priority because any other advice could cause harm."""
+    """An operation is unfinished, or a restart would lose data. Such a fault is reported ahead of all others, because
+    following the advice for another fault could cause harm.
+    """
     CAUSE = auto()
-    """The layer is broken, and this fault is the reason."""
+    """This fault is the reason why the layer is broken."""
     SYMPTOM = auto()
     """The layer is broken for an unknown reason."""
     TIMEOUT = auto()
     """The layer timed out for an unknown reason."""
     DELAY = auto()
-    """The layer works but is slow. This can explain a timeout but no other failure."""
+    """The layer works but is slow. Slowness can be the cause of a timeout, but not of any other failure."""
     RISK = auto()
     """Requests still succeed, but the next failure or restart will cause an outage."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Fault:
-    """A problem in one layer of the dependency chain. `rank` orders the faults within a layer."""
+    """A problem in one of the layers that a request depends on, from kubectl down to the host. `rank` orders the faults
+    within a layer.
+    """
 
     link: Link
     role: Role
@@ -51,10 +59,13 @@ class Fault:
 
 
 def find_cause[F: Fault](faults: Iterable[F]) -> F | None:
-    """Return the root cause, which is normally the fault in the deepest broken layer that explains the faults above it.
+    """Return the root cause. This is normally the fault in the lowest broken layer of the dependency chain that
+    explains the faults above it.
 
-    Urgent faults take priority. If the cause is only a timeout, the deepest delay is returned instead, if there is one.
-    If no layer is broken, the result is a risk, a delay or None.
+    There are three exceptions:
+    * An urgent fault always takes priority.
+    * If the cause is only a timeout and a layer is slow, the delay in the lowest slow layer is returned instead.
+    * If no layer is broken, the result is a risk of a future outage, or else a delay, or else None.
     """
     ordered = sorted(faults, key=lambda fault: (fault.link, fault.rank))
 
@@ -84,8 +95,9 @@ def _explains(lower: Fault, upper: Fault) -> bool:
         return False
     is_above_etcd = upper.link < Link.QUORUM
     if lower.host != upper.host:
-        # The other host's own diagnosis has already found that etcd is serving its API server.
+        # A fault on a different host cannot explain a fault above etcd. The diagnosis of the host with the upper fault
+        # has already found that etcd is serving that host's API server.
         return not is_above_etcd
-    # etcd exits or does not open its port when it has no data or no quorum, so a dead process is not the cause of those
-    # faults.
+    # Missing data or a lost quorum can make etcd exit or leave its port closed. A dead process may therefore be the
+    # result of those faults, and is not treated as their cause.
     return lower.role is Role.CAUSE or is_above_etcd

@@ -16,8 +16,8 @@ from backstay.verdict.state import HERE, ClusterState, Data, MemberState, RaftLo
 def state_of(facts: Facts) -> ClusterState:
     """Return the cluster state as observed by `doctor`, with this host's member first.
 
-    Information about a member's data comes from the probe's comparison if there was one, and otherwise only from the
-    revision that the member reported.
+    If a probe has compared the members' data, its result is used. Otherwise, all that is known about a member's data is
+    the revision that the member reported.
     """
     members = _as_listed(members_of(facts))
     compared = facts.compared if isinstance(facts.compared, ClusterState) else ClusterState(members=())
@@ -35,8 +35,8 @@ def state_of(facts: Facts) -> ClusterState:
 
 
 def members_of(facts: Facts) -> list[MemberState]:
-    """Return this host's member, the other members that were queried, and its peers. A member with two addresses is
-    included only once.
+    """Return all known members: this host's member, its peers and any other members that were queried. A member with
+    two addresses is included only once.
     """
     own, live = _own_member(facts), facts.live
     others = {_address(peer.url) or peer.name: _of_peer(peer) for peer in facts.peers}
@@ -63,11 +63,11 @@ def members_of(facts: Facts) -> list[MemberState]:
 
 
 def _as_listed(members: list[MemberState]) -> list[MemberState]:
-    """Reconcile `members` with the member list reported by the first member, if that member is healthy. Listed members
-    that could not be queried are added.
+    """Reconcile `members` with etcd's member list, as reported by the first of them. Nothing changes unless that member
+    is healthy.
 
-    An unreachable host that is not in the list is dropped, even if an old setting mentions it. After data loss, such
-    hosts are kept because the list cannot be trusted.
+    Listed members that could not be queried are added. An unreachable host that is not listed is dropped, even if an
+    old setting mentions it. After data loss, the list cannot be trusted, so no host is dropped.
     """
     own, *others = members
     if not own.serves or not own.lists:
@@ -150,10 +150,10 @@ def _with_answer(member: MemberState, answer: Answer) -> MemberState:
 
 
 def _with_common_revision(members: list[MemberState], read: Mapping[str, MemberState]) -> dict[str, MemberState]:
-    """Copy recomputed hashes to the members that have the same data.
+    """Copy a member's recomputed hash to the other members that have the same data.
 
-    The probe rehashes only one member of each cluster at this host's revision. Members with identical data need the new
-    hash too, or they would no longer compare as equal.
+    To compare a cluster with this host, the probe recomputes the hash at this host's revision, but only on one member
+    of each cluster. Members with identical data need the new hash too, or they would appear to differ from that member.
     """
     serving = [member for member in members if member.serves and member.host in read]
     rehashed = [member for member in serving if read[member.host].hash != member.hash]
@@ -166,10 +166,10 @@ def _with_common_revision(members: list[MemberState], read: Mapping[str, MemberS
 
 
 def _as_read(member: MemberState, read: MemberState | None, own: MemberState) -> MemberState:
-    """Merge the probe's results into a member's state.
+    """Return the member's state updated with the results of probing it (`read`).
 
-    If this host has lost its data, any member that has also started as a new single-member cluster is assumed to have
-    lost its data too.
+    If the member has started as a new single-member cluster and this host has lost its data, the member is assumed to
+    have lost its data too.
     """
     if read is not None:
         member = replace(member, hash=read.hash, log=read.log, revision=read.revision or member.revision)
@@ -179,8 +179,10 @@ def _as_read(member: MemberState, read: MemberState | None, own: MemberState) ->
 
 
 def _are_one(member: MemberState, other: MemberState) -> bool:
-    """Check whether two entries describe the same member. Names are also compared, because hosts that each restored a
-    backup have identical IDs and differ only in the names in their member lists.
+    """Check whether two entries describe the same member.
+
+    IDs are not sufficient, because hosts that have each restored a backup separately get identical IDs. Such hosts
+    differ only in the member names that they list, so those names are compared too.
     """
     has_same_names = not (member.lists and other.lists) or {m.name for m in member.lists} == {
         m.name for m in other.lists

@@ -1,8 +1,8 @@
-"""Derive one root cause and one next step from the findings: `rules` converts the findings into faults, and `chain`
-selects one.
+"""Derive one root cause and one next step from the findings. The `rules` module converts the findings into faults, and
+the `chain` module selects one of them.
 
-The rules find causes on this host, while only `verdict` decides whether the cluster is healthy. Both must pass for
-`doctor` to report that there are no problems.
+The rules only find causes on this host. Whether the cluster as a whole is healthy is decided by the `verdict` package.
+`doctor` reports that there are no problems only if neither finds one.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -77,11 +77,13 @@ _MEMBER_LIST = suggest(OWN, "sudo backstay ctl member list -w table")
 
 @dataclass(frozen=True, slots=True)
 class Diagnosis:
-    """The result of a diagnosis. `cause` is a short, stable identifier, `summary` and `proof` are shown to the user,
-    and `next_command` is the command to run next.
+    """The result of a diagnosis.
 
-    `decision` describes what the operator must decide or do; if it is set, `next_command` is read-only. `explains`
-    lists the codes of the findings that result from the cause.
+    * `cause` is a short, stable identifier for the root cause.
+    * `summary` and `proof` (the evidence) are shown to the user.
+    * `next_command` is the command to run next.
+    * `decision` describes what the operator must decide or do. If it is set, the next command does not change anything.
+    * `explains` lists the codes of the findings that result from the root cause.
     """
 
     cause: str
@@ -94,16 +96,20 @@ class Diagnosis:
     explains: tuple[str, ...] = ()
     unknowns: tuple[Unknown, ...] = ()
     own_summary: str = ""
-    """A version of `summary` for callers that can see the other hosts. It omits the note that the state of those hosts
-    is unknown, and is empty if `summary` has no such note.
+    """The summary without its caveat that the state of the other hosts is unknown, for callers that do know their
+    state. Empty if `summary` has no such caveat.
     """
     background: Background = field(default_factory=Background)
     is_unfinished: bool = False
-    """Whether the cause or advice depends on a probe of this host that returned no result."""
+    """Whether the diagnosis is incomplete, because the cause or the advice depends on a probe of this host that
+    returned no result.
+    """
     accepted: tuple[Finding, ...] = ()
     """The warnings that the user has suppressed. They are not included in `findings`."""
     fault: Fault | None = None
-    """The position of the cause in the dependency chain, or None if there is no cause."""
+    """The position of the root cause among the layers that `doctor` checks, from kubectl down to the host. None if
+    there is no root cause.
+    """
     links: tuple[LinkState, ...] = ()
     sheet: FactSheet = field(default_factory=FactSheet)
 
@@ -155,7 +161,9 @@ def of_checks(sheet: FactSheet, checks: Collection[Check]) -> FactSheet:
 
 
 def beside_sheet(summary: str, sheet: FactSheet) -> str:
-    """Replace a "no problems" summary if the fact sheet contains unusual readings, even if no rule covers them."""
+    """Return the summary to show next to the table of raw readings (the fact sheet). If any readings are unusual, a "no
+    problems" summary is replaced with one that mentions them, even if no diagnostic rule covers them.
+    """
     is_all_clear = summary in (_ALL_CLEAR, _ONLY_WARNINGS)
     return "etcd is accepting requests, but some readings are unusual." if is_all_clear and sheet.marked else summary
 
@@ -163,8 +171,8 @@ def beside_sheet(summary: str, sheet: FactSheet) -> str:
 def background_for(
     cause: str, sentence: str, members: Sequence[Vitals], traces: Sequence[Traces], fine: Sequence[str]
 ) -> Background:
-    """Return the background information to show with a `cause` and its `sentence`. `fine` lists the subjects that
-    passed their checks.
+    """Return the background information to show with a diagnosed `cause`, which `sentence` describes. `fine` lists the
+    areas in which the checks did not find a problem.
     """
     background = Background() if cause == NONE else evidence_beside(sentence, members, traces)
     if cause in (UNKNOWN, quorum.slow.cause):
@@ -178,8 +186,8 @@ def background_for(
 
 
 def diagnose(findings: Iterable[Finding], facts: Facts, *, checks_members: bool = True) -> Diagnosis:
-    """Determine the root cause, which is `none` if nothing is broken. If `checks_members` is false, the state of the
-    members does not produce a finding.
+    """Determine the root cause, which is `none` if nothing is broken. If `checks_members` is false, unhealthy members
+    alone are not reported as a problem.
     """
     with _known_files(facts):
         diagnosis = _diagnose(tuple(findings), facts, checks_members=checks_members)
@@ -194,7 +202,8 @@ def _known_files(facts: Facts) -> Iterator[None]:
 
 def _diagnose(findings: tuple[Finding, ...], facts: Facts, *, checks_members: bool) -> Diagnosis:
     codes = {finding.code for finding in findings}
-    # The user supplied output from `recover --look`, which implies that a majority of members is lost.
+    # The user supplied the output of `recover --look` from the surviving members. This implies that a majority of the
+    # members is lost.
     if facts.survivors:
         summary, given = recovery.from_survivors(facts)
         return _advised(
@@ -218,7 +227,7 @@ def _obstacles_to_resume(faults: Sequence[ProvenFault], facts: Facts) -> list[Pr
         return []
     blocking = (*_BLOCK_A_RECOVERY, *(_BLOCK_A_START if facts.revision else ()))
     obstacles = [fault for fault in faults if fault.rule.cause in blocking]
-    if api_server.is_started_in_vain(facts):  # An API server that the recovery has not started yet is not an obstacle.
+    if api_server.is_started_in_vain(facts):  # Ignore API server faults if the recovery has not started it yet.
         obstacles += filter(_blocks_api_server, faults)
     return obstacles
 
@@ -232,7 +241,7 @@ def _by_chain(
     faults: Sequence[ProvenFault], findings: tuple[Finding, ...], facts: Facts, *, checks_members: bool
 ) -> Diagnosis:
     unexplained = None
-    # No rule has detected an outage, but there may still be one.
+    # The rules have found no faults other than delays, so look for an outage that they do not cover.
     if all(fault.role is Role.DELAY for fault in faults):
         unexplained = _of_error_without_rule(findings)
         if unexplained is None and checks_members:
@@ -279,8 +288,8 @@ def _against(warning: Finding, facts: Facts) -> Command:
 
 
 def all_clear(findings: Sequence[Finding]) -> str:
-    """Return the summary for a healthy cluster. Past problems never justify a recovery, but they are mentioned instead
-    of reporting "No problems found".
+    """Return the summary for a healthy cluster. If the cluster had problems recently, the summary mentions them instead
+    of reporting "No problems found", although past problems never justify a recovery.
     """
     if main_warning(findings) is not None:
         return _ONLY_WARNINGS
@@ -384,11 +393,13 @@ def _severity_of(verdict: verdicts.Verdict) -> Severity | None:
 
 
 def repair_for(diagnosis: Diagnosis, facts: Facts, *, cause: str, is_unattended: bool) -> Repair | None:
-    """Return the repair that `--fix` should apply. If `cause` is given, only the repair for that cause is considered.
-    Otherwise, unattended runs apply only safe repairs.
+    """Return the repair that `--fix` should apply.
+
+    If `cause` is given, only the repair for that cause is considered, even in an unattended run. Without `cause`, an
+    unattended run is limited to safe repairs.
     """
     own = diagnosis.repair
-    # Allow this repair even if it is not the main cause, because no member can join until the address is fixed.
+    # Allow the address repair even if the address is not the root cause, because no member can join until it is fixed.
     if cause == members.default_address.cause != diagnosis.cause:
         return members.address_repair(facts)
     if cause:
@@ -413,7 +424,7 @@ def _by_rule(fault: ProvenFault, findings: tuple[Finding, ...], facts: Facts) ->
     summary = rule.summary(facts) if rule.summary is not None else kind.headline
     if facts.open_recovery == "--resume" and rule is not installation.recovery_open:
         summary += advice(". Afterwards, run `sudo backstay recover --resume`")
-    # Drop the reference to the rule so that the fault can be sent between hosts.
+    # Copy the fault without its reference to the rule, so that it can be sent to another host.
     place = Fault(link=fault.link, role=fault.role, rank=fault.rank)
     diagnosis = Diagnosis(rule.cause, summary, findings, proof, fault=place)
     explained = {kind.code for kind in (*rule.proven_by, *rule.needs, *rule.explains)} | CONSEQUENCES
@@ -449,8 +460,8 @@ def _of_upgrade(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
 
 
 def _advised(diagnosis: Diagnosis, given: Advice, explained: set[str]) -> Diagnosis:
-    """Add the advice to a diagnosis. It replaces the generic remedies of the findings that it explains, because they
-    might contradict it.
+    """Add the advice to a diagnosis. The advice also replaces the generic remedy of each finding in `explained`,
+    because those remedies might contradict the advice.
     """
     if isinstance(given, Unknown):
         diagnosis = replace(diagnosis, is_unfinished=not given.is_of_peers)

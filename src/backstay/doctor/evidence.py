@@ -1,5 +1,5 @@
-"""Pure functions that collect the supporting evidence shown with a diagnosis. The evidence is not filtered by the
-rules, so the operator can spot what the rules missed.
+"""Pure functions that collect the supporting evidence shown with a diagnosis. The evidence is shown whether or not a
+diagnostic rule used it, so that the operator can spot problems that the rules missed.
 """
 
 from collections.abc import Iterator, Sequence
@@ -20,7 +20,9 @@ from backstay.text.plural import counted
 _FIRST_LINE_SECONDS = 60
 """The time after startup within which a process is expected to have logged its first line."""
 _QUOTED = 40
-"""A log line is considered already quoted if the diagnosis contains this many of its trailing characters."""
+"""The number of characters from the end of a log line that must appear in the diagnosis for the line to count as
+already quoted.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -79,8 +81,8 @@ def evidence_beside(answer: str, members: Sequence[Vitals], traces: Sequence[Tra
 
 
 def past_of(members: Sequence[Vitals]) -> tuple[str, ...]:
-    """Describe the problems that have ended. If there are none, list the restarts in the last few minutes, which may
-    have been intentional.
+    """Describe the past problems that are no longer occurring. If there are none, list the restarts in the last few
+    minutes instead, although those may have been intentional.
     """
     past = (one for one in diagnose_causes(members) if one.course is Course.OVER)
     problems = tuple(finding_of(one).sentence if one.member else one.evidence for one in past)

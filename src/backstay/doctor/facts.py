@@ -58,8 +58,8 @@ _WITHOUT_KUBERNETES = (
 
 
 class Part(Enum):
-    """The part of a member's files from which a restore is possible. A WAL that starts at the first Raft entry contains
-    all of the data.
+    """Which of a member's files can be used for a restore: all of them, the database or the WAL. A WAL that starts at
+    the first Raft entry contains all of the data.
     """
 
     ALL = auto()
@@ -156,7 +156,9 @@ class EarlierHistory(NamedTuple):
     source: Path | str
     why: str
     suspected: str = ""
-    """The backup as a `--from` argument, set if the only evidence is a drop in key count, which does not prove data loss."""
+    """The `--from` argument that selects the backup. It is set only if data loss is suspected but not proven, because
+    the only evidence is a drop in the key count.
+    """
 
 
 class OtherEtcd(NamedTuple):
@@ -187,15 +189,17 @@ class LostKeys:
     is_file_missing: bool = False
     unreadable: tuple[ValueGroup, ...] = ()
     backup: Maybe[SavedBackup] | None = None
-    """The backup that contains the missing keys, or that probably contains them if it cannot be decrypted."""
+    """The backup that contains the missing encryption keys. If the backup cannot be decrypted, this is the one that
+    probably contains them.
+    """
     text: str = field(default="", repr=False)
     """The current EncryptionConfiguration with the missing keys added from the backups."""
     still_unreadable: tuple[ValueGroup, ...] = ()
     has_same_names: bool = False
     """Whether two aescbc keys in `text` have the same name."""
     shadowed: int = 0
-    """The number of values that the API server decrypts with the wrong one of two identically named keys. Set only if
-    no key is missing.
+    """The number of values for which the API server uses the wrong decryption key, because two keys have the same name.
+    Set only if no key is missing.
     """
 
 
@@ -302,14 +306,16 @@ class Facts:
     moved_manifest: Path | None = None
     moved_api_manifest: Path | None = None
     differing_manifests: Mapping[str, tuple[Path, ...]] = field(default_factory=dict)
-    """The moved manifests of each component, if there are several with different contents."""
+    """The static pod manifests that were moved out of the manifest directory, by component. A component is listed only
+    if it has several such manifests with different contents.
+    """
     missing_files: tuple[MissingFile, ...] = ()
     backup_with_files: Maybe[SavedBackup] | None = None
     """This host's latest backup that contains the `missing_files`."""
     open_recovery: str = ""
     """The `recover` option that completes an unfinished recovery."""
     lacks_saved_pki: bool = False
-    """Whether a recovery kept the PKI keys of a fresh installation instead of restoring the backed-up ones."""
+    """Whether a recovery left the PKI keys of a fresh installation in place instead of restoring the keys from the backup."""
     is_pki_half_changed: bool = False
     open_repair: str = ""
     """The title of an unfinished repair, if there is one."""
@@ -369,7 +375,7 @@ class Facts:
     large_keys: Maybe[tuple[LargeKey, ...]] = ()
     backups: Maybe[tuple[BackupFacts, ...]] = ()
     named_backups: tuple[Path, ...] = ()
-    """The directories given with `--backups`, which `recover` does not search."""
+    """The directories given with `--backups`. Unlike `doctor`, `recover` does not search them for backups."""
     accepted_codes: tuple[str, ...] = ()
     named_files: Maybe[tuple[tuple[Path, Survey], ...]] = ()
     """The verification results for the files in the `--backups` directories."""
@@ -458,8 +464,8 @@ class Facts:
 
     @property
     def selected_dir(self) -> Path | None:
-        """The data directory of the examined etcd, if it was started manually or the host has several instances. It is
-        used to ignore the journals of other instances.
+        """The data directory that distinguishes the examined etcd from other instances, so that their journals can be
+        ignored. It is set only if etcd was started manually or the host has several instances.
         """
         if self.kind is InstallationKind.MANUAL:
             return self.data_dir
@@ -478,8 +484,8 @@ class Facts:
 
     @property
     def is_recoverable(self) -> bool:
-        """Whether `recover` supports this kind of installation. `refusal` indicates whether it would accept the host in
-        its current state.
+        """Whether `recover` supports this kind of installation in general. To find out whether it would accept the host
+        in its current state, use `refusal`.
         """
         etcd = self.installation
         if etcd is None or (etcd.kind is InstallationKind.MANUAL and (etcd.member_count > 1 or self.peers)):
@@ -594,8 +600,8 @@ class Facts:
 
     @property
     def is_new(self) -> bool:
-        """Whether etcd has never run on this host, judging by the absence of earlier data. Always false on a Kubernetes
-        host, where missing data is more likely to have been lost.
+        """Whether etcd appears never to have run on this host, because there is no trace of earlier data. This is
+        always false on a Kubernetes host, where it is more likely that the data was lost.
         """
         if isinstance(self.backups, Unknown) or isinstance(self.other_stores, Unknown):
             return False
@@ -615,8 +621,8 @@ class Facts:
 
     @property
     def is_api_server_down(self) -> bool:
-        """Whether this host's API server is down or unhealthy, in which case etcd's current data has not been
-        propagated to the nodes.
+        """Whether this host's API server is down or unhealthy. If it is, the nodes have not yet received the data that
+        is currently in etcd.
         """
         if self.api_server is None:
             return self.moved_api_manifest is not None

@@ -1,5 +1,5 @@
-"""Pure functions that compute the state of each layer in the dependency chain for display, so that the operator can
-check the diagnosed cause against the broken layers.
+"""Compute the status that `doctor` displays for each layer that a request passes through, from kubectl down to the
+disk. The operator can use it to check the diagnosed cause against the layers that are broken. All functions are pure.
 """
 
 from collections.abc import Mapping, Sequence
@@ -64,8 +64,9 @@ def _state_of(link: Link, faults: Sequence[ProvenFault], facts: Facts) -> LinkSt
 
 
 def _why_broken(link: Link, faults: Sequence[ProvenFault], facts: Facts) -> str:
-    """Describe the observed failure of a layer, rather than a rule's conclusion about it. Return an empty string if the
-    layer has no fault that blocks requests.
+    """Describe how one layer, such as the API server or the etcd process, was seen to fail. The text gives the
+    observation, not the conclusion that a diagnostic rule drew from it. Return an empty string if the layer has no
+    fault that blocks requests.
     """
     server = facts.api_server
     rules = [fault.rule for fault in faults]
@@ -82,14 +83,18 @@ def _why_broken(link: Link, faults: Sequence[ProvenFault], facts: Facts) -> str:
         return describe_down(facts.log, "the kubelet is stopped" if is_kubelet_down else "")
     if link is Link.PROCESS and installation.server_not_running in rules:
         return describe_down(facts.server_log)
-    if process.not_running in rules:  # The stopped process is more informative than the resulting unreachable member.
+    # A member whose process has stopped is also unreachable. Report only the stopped process, which is more
+    # informative.
+    if process.not_running in rules:
         faults = [fault for fault in faults if fault.rule is not quorum.unreachable]
     return next((_fact_of(fault, facts) for fault in faults if fault.link is link and _is_breaking(fault)), "")
 
 
 def _fact_of(fault: ProvenFault, facts: Facts) -> str:
-    """Describe a fault in one line. The finding's subject is usually just a file or log, so it is omitted. It is
-    included for delays and unreachable members, because it then identifies the member.
+    """Describe a fault in one line.
+
+    The finding's subject (what the finding is about) is normally omitted, because it is usually just a file or log. For
+    delays and unreachable members, the subject identifies the affected member, so it is included.
     """
     if fault.role is Role.DELAY or fault.rule.cause == quorum.unreachable.cause:
         return fault.proof.sentence

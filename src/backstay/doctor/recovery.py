@@ -76,8 +76,8 @@ def restore(facts: Facts) -> Advice:
 
 
 def checked(given: Advice, facts: Facts) -> Advice:
-    """Return the advice `given`, unless it starts a recovery that `recover` would refuse. In that case, return the
-    prerequisite step instead.
+    """Make sure that `doctor` does not suggest a recovery that `recover` would refuse to start. If the advice in
+    `given` is such a recovery, return the step that must be taken first. Otherwise, return the advice unchanged.
     """
     command = given.inspect_command if isinstance(given, Decision) else given
     if facts.refusal is None or not isinstance(command, Command) or not _begins_recovery(command):
@@ -94,8 +94,10 @@ def before_recovery(refusal: Refusal) -> str:
 
 
 def _begins_recovery(command: Command) -> bool:
-    """Check whether `command` starts a recovery on this host. Inspecting, standing by and finishing an earlier recovery
-    do not count, because they do not require etcd to be started.
+    """Check whether `command` starts a recovery on this host.
+
+    The result is False for a `recover` command that only inspects the host, puts it on standby or finishes an earlier
+    recovery, because those operations do not need to start etcd.
     """
     names = command.option_names
     only_stands_by = "--stand-by" in names and names.isdisjoint(("--from", "--gone"))
@@ -120,8 +122,8 @@ def _start_kubelet(facts: Facts) -> Advice | None:
 
 
 def _choose_data(own: MemberState, state: ClusterState, facts: Facts) -> Advice:
-    """Return the advice for a host that cannot just rejoin the cluster. `doctor` has not compared the backups, so the
-    choice of backup is left to `recover`.
+    """Return the advice for a host that cannot be fixed by rejoining the cluster. The advice leaves it to `recover` to
+    choose a backup, because `doctor` has not compared the backups.
     """
     way, other = choose_member_recovery(state, [peer.name for peer in facts.peers])
     match way:
@@ -222,8 +224,8 @@ def all_hosts(facts: Facts) -> str:
 
 
 def other_etcd_first(facts: Facts) -> Decision | None:
-    """Return the advice to examine another etcd instance on this host if that instance is an unreachable member, or
-    None otherwise. SSH would not help in this case.
+    """Advise examining another etcd instance on this host if that instance is one of the unreachable members. Such a
+    member is local, so SSH would not help. Return None if there is no such instance.
     """
     silent = {peer.name for peer in facts.peers if not peer.listens}
     return next((examine_other_etcd(etcd) for etcd in _members_on_this_host(facts) if etcd.name in silent), None)
@@ -255,7 +257,9 @@ def _host_of(member: MemberState, facts: Facts) -> str:
 
 
 def join(facts: Facts, member: MemberState) -> Advice:
-    """Return the advice to rejoin the cluster and resynchronise all data from a member that has quorum."""
+    """Return advice that tells the operator to rejoin this host to the cluster, so that it resynchronises all data from
+    a member that has quorum.
+    """
     distribution = distribution_of(facts.discovery) if facts.discovery is not None else None
     if not facts.is_recoverable and distribution in (None, Distribution.OPENSHIFT):
         steps = (
@@ -306,7 +310,7 @@ def join_server(facts: Facts) -> Command:
 
 
 def restore_alone(facts: Facts) -> Advice:
-    """Return the advice to recreate the cluster on this host from its own files or from a backup."""
+    """Return advice on how to recreate the cluster on this host, from either the host's own files or a backup."""
     source = _best_source(facts)
     distribution = distribution_of(facts.discovery) if facts.discovery is not None else None
     if distribution is None and facts.is_recoverable and source is None and not _may_have_source(facts):
@@ -339,7 +343,9 @@ def restore_alone(facts: Facts) -> Advice:
 
 
 def _or_start_empty(task: str, facts: Facts) -> str:
-    """Append the advice for an interrupted first start, unless the WAL shows that this member has been in use."""
+    """Append advice for the case that etcd was interrupted during its very first start. The advice is omitted if the
+    WAL shows that this member has been in use.
+    """
     has_no_log = isinstance(facts.stored, StoredFacts) and facts.stored.log.last == NO_LOG.last
     return advice("{}. {}", task, IF_NEVER_USED) if has_no_log else task
 
@@ -369,7 +375,8 @@ def _restore_beside(facts: Facts, source: RestoreSource | None, *, is_in_use: bo
             etcd_log(facts),
         )
     why = "this writes a new directory and leaves the old one unchanged"
-    # The latest backup file contains only what etcd is already serving.
+    # A backup from before the data loss is on hold, so restore from the repository. The latest backup file would not
+    # help, because it contains only what etcd is already serving.
     if facts.own_answer is not None and _held_before_losses(facts):
         return _restore_from_repository(facts, target, why)
     if source is None and facts.newest_backup is not None:
@@ -458,8 +465,8 @@ def ask_the_others(facts: Facts) -> Decision:
     )
     if not _is_damaged(facts) or first.listens or facts.installation is None or not facts.is_recoverable:
         return Decision(task, doctor_on(first.host, facts), unknown)
-    # A host with corrupt data points the operator to the next host in alphabetical order, so that the advice cannot
-    # become circular.
+    # This host's data is corrupt, so send the operator to another host. Choose the next one in alphabetical order, so
+    # that hosts with corrupt data cannot refer to each other in a loop.
     task = advice(
         "{}run doctor on {} and follow its advice to start etcd. If the data there is also corrupt, run `sudo "
         "backstay recover --look` on each host. Then pass each output line to doctor on this host with --seen LINE "
@@ -473,15 +480,15 @@ def ask_the_others(facts: Facts) -> Decision:
 
 
 def _was_on_this_host(peer: Peer, facts: Facts) -> bool:
-    """Check whether `peer` has an address of this host on which nothing is listening. Loopback addresses are excluded
-    because they may be tunnels.
+    """Check whether `peer` used to run on this host: its address belongs to this host, but nothing is listening there.
+    Loopback addresses do not count because they may be tunnels to another host.
     """
     return not peer.listens and peer.host in facts.addresses and not is_loopback(peer.host)
 
 
 def _go_on_without_peers(facts: Facts) -> Decision:
-    """Return the advice for the case where all missing members were on this host, which leaves no other host to check.
-    An installer may have run a temporary member here.
+    """Return advice for a cluster whose missing members all had addresses on this host, so there is no other host to
+    check. This can happen if an installer ran a temporary member here.
     """
     names = [peer.name for peer in facts.peers]
     task = advice(
@@ -498,8 +505,8 @@ def _is_damaged(facts: Facts) -> bool:
 
 
 def from_survivors(facts: Facts) -> tuple[str, Advice]:
-    """Use the `--seen` lines to return a summary and the next step towards recreating the cluster on the host with the
-    most recent data.
+    """Return a summary and the next step for recreating the cluster on the host with the most recent data. The decision
+    is based on the one-line summary of each host's data that the operator passed with `--seen`.
     """
     lines: dict[str, Survivor] = {}
     for line in facts.survivors:
@@ -513,8 +520,8 @@ def from_survivors(facts: Facts) -> tuple[str, Advice]:
         first = _next_to_stop(
             [*running, *(one for one in members if lacks_data(one) and not lines[one.name].stands_by)]
         )
-        # A vote for another host is binding. A member without data therefore votes for a specific founding member only
-        # if no other member can have data.
+        # Putting a host on standby for another host is a binding choice of where the new cluster will be created. A
+        # member without data is therefore only told to choose a specific host if no other member can have data.
         has_rival = first not in running and sum(not lacks_data(member) for member in members) > 1
         return summary, _stand_by(lines[first.name], "" if has_rival else running[0].name, facts)
     empty = (Source.of_member(one.host, at_revision(one.revision)) for one in members if one.revision == FIRST_REVISION)
@@ -538,15 +545,16 @@ def from_survivors(facts: Facts) -> tuple[str, Advice]:
 
 
 def _bootstrap_by_hand(chosen: Survivor, lines: Sequence[Survivor], facts: Facts) -> tuple[str, Advice]:
-    """Return the next step towards creating the cluster on the host of `chosen`: either a vote from another host or the
-    recovery itself.
+    """Return the next step towards creating the new cluster on the `chosen` member's host. Either another host must
+    first vote for it by going on standby, or the recovery can start.
     """
     host = "this host" if chosen is facts.survivors[0] else chosen.name
     summary = f"The cluster has lost quorum. The best surviving copy of the data is on {host}"
     if not chosen.is_whole:
         summary = "None of the members has intact data, so the cluster must be restored from a backup"
     others = {line.name: line for line in lines if line is not chosen}
-    # The founding member can use at most one vote that was cast without `--for`.
+    # A host on standby votes for the member that will bootstrap the new cluster. That member can use at most one vote
+    # from a host that did not specify it with `--for`.
     undecided = [line for line in others.values() if not line.founder]
     free = [line for line in others.values() if not line.stands_by or line in undecided[1:]]
     if free:
@@ -588,8 +596,8 @@ def listed(names: Iterable[str]) -> str:
 
 
 def _continue_on(facts: Facts, other: MemberState) -> Command:
-    """Return the command that restarts `other` as a single-member cluster for this host to join later. This is needed
-    because one of two members is not a majority.
+    """Return the command that restarts the member `other` as a single-member cluster, which this host can join later.
+    This is needed because one member of a two-member cluster does not have quorum.
     """
     stand_by = suggest(OWN, "sudo backstay recover --stand-by --for {}", other.name)
     gone = options("--gone", [name for name in map(name_of, other.lists) if name != other.name])
@@ -604,10 +612,10 @@ def _continue_on(facts: Facts, other: MemberState) -> Command:
 
 
 def _best_source(facts: Facts) -> RestoreSource | None:
-    """Choose between the member's own files and the latest backup. If both exist, return the one that contains all of
-    the other's data, or None if that cannot be established.
+    """Choose the data to restore from: the member's own files or the latest backup. If both exist, return the one that
+    contains all of the other's data, or None if that cannot be established.
 
-    After confirmed data loss, return the backup from before the loss instead.
+    If etcd is known to have lost data, return the backup from before the loss instead.
     """
     own, backup = facts.stored.source if isinstance(facts.stored, StoredFacts) else None, facts.newest_backup
     if backup is None:
@@ -621,8 +629,8 @@ def _best_source(facts: Facts) -> RestoreSource | None:
 
 
 def _file_before_loss(facts: Facts, earlier: EarlierHistory) -> RestoreSource | None:
-    """Return the backup file that revealed the data loss, because it still contains the data. A newer file may have
-    been taken from the wiped etcd.
+    """Return the backup file that revealed the data loss when it was compared with etcd. That file still contains the
+    lost data, whereas a newer backup may have been taken after etcd was wiped.
     """
     intact = [file for file in facts.own_backups if not file.problem]
     proof = (file for file in reversed(intact) if file.path == earlier.source or file.revision == earlier.revision)

@@ -35,8 +35,8 @@ class Check(NamedTuple):
 
 
 class Decision(NamedTuple):
-    """A task for the operator, with a command that shows the information needed for it. `unknown` is an undetermined
-    fact on which the task depends.
+    """A task that the operator must carry out, with a command that shows the information needed for it. If the task
+    depends on a fact that `doctor` could not determine, `unknown` describes that fact.
     """
 
     task: str
@@ -50,10 +50,12 @@ type Adviser = Callable[[Facts, Finding], Advice]
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """A rule that identifies a cause in one layer (`link`). It applies if any finding in `proven_by` and all findings
-    in `needs` are present, and the `when` condition holds.
+    """A rule that identifies the cause of a failure in one layer of the dependency chain (`link`). The rule applies if:
+    * at least one finding in `proven_by` is present,
+    * every finding in `needs` is present, and
+    * the `when` condition holds.
 
-    `explains` lists additional findings that result from the cause. `summary` defaults to the first sentence of the
+    `explains` lists other findings that result from the same cause. `summary` defaults to the first sentence of the
     finding's description.
     """
 

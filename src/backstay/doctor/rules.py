@@ -118,8 +118,8 @@ _OF_PROCESS = (
     disk.write_forbidden,
     settings.unreadable,
     settings.refused,
-    # Comes before the permission rules, because etcd may be denied access to a directory that it should not be using
-    # at all.
+    # Check for a wrong data directory before checking permissions. If etcd is denied access to a directory that it
+    # should not be using, the permissions are not the cause.
     data.elsewhere,
     disk.closed_to_etcd,
     disk.mode_refused,
@@ -194,19 +194,21 @@ CONSEQUENCES = frozenset(
         LAST_ERROR,
     )
 )
-"""The codes of findings that can be a consequence of any cause."""
+"""The codes of findings that may be only symptoms, because any other fault can cause them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ProvenFault(Fault):
-    """A fault detected by a `rule`, with the finding that confirms it (`proof`)."""
+    """A fault that a diagnostic rule has detected. `proof` is the finding that confirms the fault."""
 
     rule: Rule
     proof: Finding
 
 
 def place_of(rule: Rule) -> Fault:
-    """Return the position of `rule` in the dependency chain, assuming that the rule identifies a cause."""
+    """Return a `Fault` that locates `rule` in the chain of layers that a request depends on. The rule is treated as
+    detecting a cause, not a symptom.
+    """
     return Fault(link=rule.link, role=Role.CAUSE, rank=RULES.index(rule))
 
 

@@ -48,9 +48,9 @@ def repair(
     """Build a repair that changes etcd's `settings`, applies `edit` to its files, runs `steps` and restarts etcd. If an
     edit is not possible, return manual instructions instead.
 
-    An etcd that has lost its data would start as a new, empty cluster, so the repair also sets
-    `--initial-cluster-state=existing`. The flag is not set if this may be etcd's first start, or if `keys_from`
-    supplies the data.
+    If etcd has lost its data, a restart would create a new, empty cluster. To prevent this, the repair also sets
+    `--initial-cluster-state=existing`. It does not set the flag if etcd may be starting for the first time, or if the
+    repair takes the data from the path `keys_from`.
     """
     if isinstance(facts.stored, Unknown):
         return facts.stored
@@ -58,15 +58,16 @@ def repair(
     # A repair cannot start an etcd that is run manually.
     if etcd is None or (etcd.start_command and not etcd.process):
         return by_hand(facts, proof)
-    # If the settings list several members and the cluster has never been backed up, it may still be waiting for its
-    # first start.
+    # A cluster that is configured with several members and has never been backed up may not have started yet, so a
+    # missing WAL does not imply data loss.
     is_first_start = facts.is_new or (etcd.member_count > 1 and not facts.remembered_members)
     would_bootstrap = facts.has_no_log and not is_first_start and keys_from is None
     draft = Draft(facts.root, etcd)
     is_possible = edit(draft) and (not settings or draft.change(settings))
     is_possible = is_possible and (not would_bootstrap or draft.change({STATE: EXISTING}))
     steps = (*steps, *draft.steps)
-    # Docker Compose would recreate the container and discard its data.
+    # Changing the settings makes Docker Compose recreate the container, which loses the data if the data directory is
+    # not mounted from the host.
     loses_data = bool(etcd.container and draft.steps) and "data-dir" in etcd.unmounted
     if not is_possible or not steps or loses_data:
         return by_hand(facts, proof)
@@ -74,9 +75,10 @@ def repair(
 
 
 def forbid_new_cluster(facts: Facts) -> Advice | None:
-    """Return the step to take before the kubelet starts an etcd that has lost its WAL, or None if no step is needed.
+    """Return the step that prevents an etcd without a WAL from creating an empty cluster, or None if no step is needed.
 
-    Without it, etcd would create an empty cluster, and the API server would instruct the nodes to terminate their pods.
+    The step must be taken before the kubelet starts etcd. With an empty cluster, the API server would instruct the
+    nodes to terminate their pods.
     """
     etcd = facts.installation
     if etcd is None or etcd.manifest is None or facts.server is not None or facts.etcd_processes:
@@ -92,8 +94,9 @@ def forbid_new_cluster(facts: Facts) -> Advice | None:
 
 
 def choose_manifest(program: str, facts: Facts) -> Decision | None:
-    """Return a task to select the correct manifest if several different ones were found for `program`, or None
-    otherwise. The choice matters because an old manifest may specify an older version.
+    """Ask the operator to pick the correct static pod manifest if several different ones were found for the component
+    `program`. Returns that decision, or None if there is nothing to pick. The choice matters because an old manifest
+    may run an older version.
     """
     if not (paths := facts.differing_manifests.get(program)):
         return None
@@ -145,7 +148,8 @@ def start_etcd(facts: Facts) -> Advice:
     """
     etcd, name = facts.installation, KUBELET if facts.is_pod else unit_of(facts)
     if etcd is not None and etcd.start_command:
-        if known(facts.breaks) and facts.is_recoverable:  # The data directory contains the state after a data loss.
+        # etcd has lost data, and restarting it would not bring that data back.
+        if known(facts.breaks) and facts.is_recoverable:
             return suggest(OWN, "sudo backstay recover", note="a backup contains data that this etcd has lost")
         return Command(etcd.start_command)
     if etcd is not None and etcd.container:

@@ -98,9 +98,10 @@ def _always(facts: Facts) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Signature:
-    """A log signature. A line that contains one of the signature's phrases confirms the finding `proves`. If set,
-    `remedy` overrides the finding's remedy.
+    """A log message that indicates a known problem. A log line matches if it contains one of `phrases`.
 
+    * `proves`: the finding that a matching line confirms
+    * `remedy`: if set, the advice to show instead of the finding's own remedy
     * `beside`: additional words, one of which must also appear in the line
     * `applies`: whether the message has this meaning on this host; if not, later signatures can match
     * `holds`: whether the problem still exists
@@ -153,7 +154,9 @@ def match(table: Iterable[Signature], line: str, facts: Facts) -> Signature | No
 
 
 def is_harmless(text: str) -> bool:
-    """Check whether the normalised `text` is a harmless etcd warning that only resembles a signature."""
+    """Check whether the normalised log message `text` is a harmless etcd warning that resembles one of the known
+    failure messages.
+    """
     return contains_phrase(_HARMLESS, text)
 
 
@@ -327,8 +330,8 @@ ABOUT_FILES = (
     *(FEW_FILES, THREADS_REFUSED, PROGRAM_UNUSABLE, PROGRAM_INCOMPATIBLE),
     *(NOTICE_IGNORED, UNIT_COMMAND_FAILED, PROCESSOR_UNSUPPORTED),
 )
-"""Findings whose log evidence can become outdated. An earlier log message no longer confirms them once etcd's settings,
-certificates, binary or file ownership have changed.
+"""The findings for which an old log message may no longer be valid evidence. A message does not confirm these findings
+if etcd's settings, certificates, binary or file ownership have changed since it was logged.
 """
 
 _FAILS = KUBELET_FAILS

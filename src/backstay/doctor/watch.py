@@ -46,10 +46,10 @@ lazy from backstay.doctor.subjects import disk, process, quorum, quota, stalls, 
 ABSENCE_SECONDS = 15 * 60
 """How long a member must be unavailable before an alert is sent. This is longer than a reboot takes."""
 STALL_SECONDS = 4 * 60
-"""How long a one-off stall must last before an alert is sent. The value ensures that two checks have detected the stall."""
+"""How long a one-off stall must last before an alert is sent. This is long enough for two checks to have detected the stall."""
 SETTLING_SECONDS = 6 * HOUR
-"""The delay before a low-space warning is resolved, because free space fluctuates. The warning is resolved sooner if
-significant space is freed.
+"""The delay before a low-space warning is resolved. Free space fluctuates, so the warning is resolved sooner only if a
+significant amount of space is freed.
 """
 
 _MORE_ROOM = 1.1
@@ -106,7 +106,7 @@ def judge(facts: Facts, history: WatchHistory, hashes: HashHistory) -> WatchResu
         undecided |= _OF_DATABASE | _codes(MEMBER_UNREACHABLE, NO_LEADER, *stalls.KINDS.values())
         undecided |= (
             set() if facts.disks else _OF_HOST
-        )  # Without etcd's manifest, its disk and certificates could not be checked.
+        )  # Without etcd's static pod manifest, etcd's disk and certificates could not be checked.
     if facts.live is None or not facts.live.members:
         undecided.add(HASHES_DIFFER.code)
     undecided -= acceptable(facts.accepted_codes)
@@ -159,8 +159,10 @@ def _absences(facts: Facts) -> Iterator[Finding]:
 
 
 def _failure_of(member: Member, live: LiveFacts) -> str:
-    """Describe how this host's request to `member` failed. Return an empty string if the member only denied access, or
-    if it has client URLs but was not queried.
+    """Describe how this host's request to `member` failed.
+
+    Return an empty string in two cases that are not failures of the member: it responded but denied access, or it has
+    client URLs but this host did not query them.
     """
     failed = [one for one in live.healths if one.problem and not isinstance(one.problem, process.REFUSALS)]
     own = [one.problem for one in failed if share_an_endpoint([str(one.endpoint)], member.client_urls)]

@@ -136,7 +136,7 @@ class LocalDisk:
     def sync_directory(self, path: Path) -> None:
         try:
             descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-        except PermissionError:  # This user can write to the directory but cannot read it.
+        except PermissionError:  # Syncing a directory requires read access, but this user can only write to it.
             lacks(path, f"sync directories for this user, {_LOSS}")
             return
         try:

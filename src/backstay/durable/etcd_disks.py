@@ -1,9 +1,11 @@
 """Find the file systems that a running etcd uses, based on the kernel's table of file locks.
 
-etcd locks its database and WAL files, even when it is embedded in k3s. /proc/locks is world-readable, so there is no
-need to read etcd's configuration or to inspect its process (backstay's systemd units are not permitted to do the
-latter). The WAL locks are not owned by a process, so they are visible even from a pod. A false positive is harmless
-because it only reserves disk space for another application.
+etcd locks its database and WAL files, even when it is embedded in k3s, and any user can read these locks in
+/proc/locks. There is therefore no need to read etcd's configuration or to inspect its process, which backstay's systemd
+units are not permitted to do. The WAL locks are not owned by a process, so they are visible even from a pod.
+
+Mistaking another application for etcd is harmless, because backstay then only leaves disk space free for that
+application.
 """
 
 import functools

@@ -135,8 +135,10 @@ class DrillDisk(LocalDisk, Closing):
         self._next: NamelessFile | None = None
 
     def require_database(self, directory: Path, size: int, *, beside_bytes: int = 0) -> None:
-        """Check that there is space for the database, which must be the next file created, and for `beside_bytes` of
-        other files. Raise `TargetFull` otherwise.
+        """Reserve the next file for the database, and check that there is space for it and for `beside_bytes` of other
+        files. Raise `TargetFull` if there is not.
+
+        The caller must create the database before any other file.
         """
         self._next = self._new_file(directory)
         self._next.require(size, "the restore test database", can_wait=True)

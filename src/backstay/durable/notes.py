@@ -65,8 +65,8 @@ def _remove_substitute(path: Path) -> None:
 def _substitute_of(path: Path, *, creates: bool = False) -> Path | None:
     """Return the fallback path in shared memory for the state file at `path`.
 
-    The name depends on the modification time of an ancestor directory, so that a recreated state directory does not
-    inherit old files.
+    The name is derived partly from the modification time of an ancestor directory. If the state directory is deleted
+    and recreated, the name changes, so old fallback files are not reused.
     """
     if (directory := private_directory(creates=creates)) is None:
         return None

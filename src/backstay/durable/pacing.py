@@ -43,10 +43,11 @@ def is_paced(target: Path | int) -> bool:
 
 
 def next_step(step: int, seconds: float) -> int:
-    """Return the number of bytes to write before the next fsync, given that syncing `step` bytes took `seconds`.
+    """Return the number of bytes to write before the next fsync. The previous fsync covered `step` bytes and took
+    `seconds`.
 
-    Much of the cost of an fsync is fixed, so larger steps give higher throughput. A slow fsync resets the step to the
-    minimum.
+    Much of the cost of an fsync is fixed, so writing more bytes per fsync gives higher throughput. After a slow fsync,
+    the amount drops back to the minimum.
     """
     if seconds > _SYNC_SECONDS:
         return STEP_BYTES
@@ -54,7 +55,9 @@ def next_step(step: int, seconds: float) -> int:
 
 
 def pace(descriptor: int, begin: int, end: int, sync: Callable[[int], None]) -> None:
-    """Call `sync` if the file is on etcd's disk and the write from `begin` to `end` crossed a step boundary."""
+    """Sync a file on etcd's disk at regular intervals while it is being written. `sync` is called if the write from
+    offset `begin` to `end` crossed a multiple of the current step size. Files on other disks are not synced.
+    """
     if not is_paced(descriptor):
         return
     device = os.fstat(descriptor).st_dev
@@ -79,7 +82,8 @@ def freed_in_steps(file: Path) -> Iterator[None]:
         yield
     finally:
         if descriptor is not None:
-            with contextlib.suppress(OSError):  # If this fails, the kernel frees all the blocks at once.
+            # Errors are harmless here: the kernel then frees all the blocks at once instead of gradually.
+            with contextlib.suppress(OSError):
                 _shrink_unused(descriptor)
             os.close(descriptor)
 
@@ -92,7 +96,8 @@ def _shrink_unused(descriptor: int) -> None:
     status = os.fstat(descriptor)
     if status.st_nlink:
         return
-    # The default signal for a lease break would terminate the process.
+    # If another process opens the file, the kernel signals the lease holder. The default signal would terminate this
+    # process, so use SIGURG.
     fcntl.fcntl(descriptor, fcntl.F_SETSIG, signal.SIGURG)
     fcntl.fcntl(descriptor, fcntl.F_SETLEASE, fcntl.F_WRLCK)
     fcntl.fcntl(descriptor, fcntl.F_SETLEASE, fcntl.F_UNLCK)

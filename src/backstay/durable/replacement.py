@@ -45,11 +45,16 @@ def replaced_file(path: Path) -> Path:
 
 
 def copy_access(old: Path, descriptor: int) -> bool:
-    """Copy the owner, group and permissions of `old`, if it exists, to the new file `descriptor`.
+    """Copy the owner, group and permissions of the file `old`, if it exists, to the new file that is open as
+    `descriptor`.
 
-    Return false, leaving the new file unchanged, if this process is not permitted to do so. Ownership is also not
-    copied from another user's file in a shared directory such as /tmp, because that user could have created `old` to
-    gain access to the new content. Raises `OSError` for other failures.
+    Return False and leave the new file unchanged in these cases:
+
+    * This process is not permitted to make the change.
+    * `old` belongs to another user and is in a shared directory such as /tmp. That user could have created it to gain
+      access to the new content.
+
+    Raises `OSError` for other failures.
     """
     try:
         status = old.lstat()

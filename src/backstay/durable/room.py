@@ -61,17 +61,19 @@ def etcd_reserve(total_bytes: int) -> int:
 
 
 def spare_memory(held_bytes: int = 0) -> int:
-    """Return the maximum size of an in-memory file that already holds `held_bytes`. The limit allows for up to three
-    such files per process.
+    """Return the size to which an in-memory file may grow. `held_bytes` is its current size. The limit leaves enough
+    memory for up to three such files per process.
     """
     return max(0, available_memory() + held_bytes - _UNTOUCHED_MEMORY_BYTES) // 4
 
 
 def grant_room(target: Path | int, size: int, *, can_wait: bool = False) -> None:
-    """Raise `RoomRefusedError` unless `size` more bytes may be written to `target`, a directory or file descriptor.
+    """Check that there is enough space to write `size` more bytes to `target`, a directory or file descriptor. Raise
+    `RoomRefusedError` if there is not.
 
-    If `can_wait` is set, the write must also not cross the kubelet's eviction threshold. That check is skipped if the
-    disk is already below the threshold, because waiting would not help.
+    Set `can_wait` if the write can be postponed. The write is then also refused if it would take free space below the
+    kubelet's eviction threshold. This extra check is skipped if free space is already below the threshold, because
+    waiting would not help.
     """
     if _repairs or size <= 0:
         return

@@ -60,7 +60,9 @@ class StateDirectory:
         return self.path / "status-cache" / repository_id
 
     def changes_cache(self, repository_id: str) -> Path:
-        """Return the path of the encrypted cache of the latest change to each key in a repository's change archive."""
+        """Return the path of the encrypted cache for a repository's change archive. The cache stores the latest change
+        to each key.
+        """
         return self.path / "changes-cache" / repository_id
 
     def secrets_of(self, configuration_file: Path) -> Path:
@@ -102,7 +104,9 @@ class StateDirectory:
 
     @property
     def fingerprints(self) -> Path:
-        """The directory that stores the fingerprints of the latest backups, by cluster and destination."""
+        """The directory that stores a fingerprint (revisions and hashes) of each of the latest backups, by cluster and
+        destination. Fingerprints are compared to detect data loss.
+        """
         return self.path / "history"
 
     @property
@@ -112,8 +116,9 @@ class StateDirectory:
 
     @property
     def absent_disks(self) -> Path:
-        """A fallback state directory for standalone backup files. It holds their fingerprints when the destination disk
-        is not mounted.
+        """The state directory for plain backup files whose disk is not currently mounted. It keeps a summary
+        (fingerprint) of each such backup, so that the backup can be compared with a later one when the disk is mounted
+        again.
         """
         return self.path / "absent"
 
@@ -124,7 +129,9 @@ class StateDirectory:
 
     @property
     def drilled_files(self) -> Path:
-        """The hashes of the backup files that have been loaded and served by etcd in a restore test."""
+        """The path at which the hashes of tested backup files are recorded. A file is recorded once etcd has loaded and
+        served it in a restore test.
+        """
         return self.drill_times / "served"
 
     @property
@@ -203,8 +210,10 @@ class ClusterDirectory:
 
     @property
     def etcd_alert(self) -> Path:
-        """The state file of the etcd health alert. Its name does not have the usual prefix, because backstay 0.6.0
-        would then load the alert and never be able to resolve it.
+        """The state file of the etcd health alert.
+
+        Its name deliberately lacks the usual prefix. With that prefix, backstay 0.6.0 would load the alert but would
+        never be able to resolve it.
         """
         return self.path / "etcd-alert"
 
@@ -267,10 +276,12 @@ class ClusterDirectory:
 
     @property
     def assessments(self) -> Path:
-        """The directory with the details of the last backup's assessment, one file per repository."""
+        """The directory that stores the assessment report for the last backup, with one file per repository."""
         return self.path / "assessed"
 
     @property
     def accepted_losses(self) -> Path:
-        """The data losses that the operator has acknowledged, kept for repositories that were unavailable at the time."""
+        """The path at which this host records the data losses that the operator has acknowledged. The record is needed
+        for repositories that were unavailable at the time of the acknowledgement.
+        """
         return self.path / "accepted-losses"

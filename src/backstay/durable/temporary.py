@@ -144,8 +144,8 @@ def _kernel() -> str:
 
 
 def _lock(descriptor: int) -> None:
-    # If the file system does not support locks, the file is still safe, because other processes remove only files that
-    # they have locked.
+    # Ignore the error if the file system does not support locks. Another process removes a temporary file only after
+    # locking it, which fails there too, so the file is still safe.
     with contextlib.suppress(OSError):
         fcntl.flock(descriptor, fcntl.LOCK_EX)
 

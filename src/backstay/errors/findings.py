@@ -47,12 +47,12 @@ class Route:
     is_urgent: bool = False
     """Whether the finding is reported even while backups are failing, which normally suppresses other findings."""
     is_immediate: bool = False
-    """Whether the finding is reported as soon as it is first detected. This is set if a restart of the storage backend
-    cannot have caused the finding.
+    """Whether the finding is reported as soon as it is first detected. This is set for findings that cannot be a side
+    effect of a storage backend restart.
     """
     is_in_storage: bool = False
-    """Whether `status` checks the repositories for this finding directly, ignoring the result of this host's last
-    scheduled run.
+    """Whether `status` detects this problem by inspecting the repositories itself. If so, it ignores what this host's
+    last scheduled run reported about the problem.
     """
 
 

@@ -16,7 +16,9 @@ from typing import NamedTuple, TypedDict, Unpack
 
 
 class Subjects(TypedDict, total=False):
-    """The targets of the current command, as the user would type them. An empty value means that there is more than one."""
+    """The cluster, repository, file and other things that the current command operates on, written as the user would
+    type them. A value is empty if the command operates on several things of that kind.
+    """
 
     cluster: str
     repository: str
@@ -50,7 +52,7 @@ class Shell(NamedTuple):
     statefulset: str = ""
     """When running in a pod, the shell-quoted options that `doctor` and `recover` need to reach that pod."""
     data_dir: str = ""
-    """On a host with several etcd instances, the `--data-dir` that makes `doctor` and `recover` select the current instance."""
+    """The `--data-dir` value that `doctor` and `recover` need to select this etcd instance on a host that runs several."""
     hidden_from_sudo: frozenset[str] = frozenset()
     """The binaries in /usr/local/bin that sudo cannot find because that directory is not in its search path."""
     owns_etcd: bool = False
@@ -91,7 +93,9 @@ def current_shell() -> Shell:
 
 @contextmanager
 def known(**subjects: Unpack[Subjects]) -> Iterator[None]:
-    """Use these values in commands that are suggested within the block. Blocks may exit in any order and on a different thread."""
+    """Fill in these values, such as the cluster or repository name, in any command that backstay suggests within the
+    `with` block. Blocks may exit in any order, and on a different thread from the one that entered them.
+    """
     _subjects.set((*filter(None, _subjects.get()), subjects))
     try:
         yield

@@ -59,8 +59,8 @@ _SUBJECTS = {
     "pki show DIR": "certificates",
     "--directory DIR": "local_cluster",
 }
-"""Maps each placeholder to the `Subjects` field that fills it, if any. A placeholder that does not follow an option is
-filled only if it is the first argument of a backstay command.
+"""Maps each placeholder in a suggested command to the `Subjects` field, if any, that supplies its value. A placeholder
+is filled in only if it follows an option or is the first argument of a backstay command.
 """
 
 WITH_STATE = frozenset((
@@ -242,7 +242,9 @@ class Sentence(str):
 
 def suggest(kind: CommandKind, template: str, *values: Word, note: str = "") -> Command:
     """Build a command from `template`, replacing each `{}` with a quoted value and appending `note` as a comment."""
-    del kind  # `kind` is only used by a test, which checks it against the template in the source code.
+    # `kind` is unused at run time. A test reads it from the source code of each call and checks it against the
+    # template.
+    del kind
     return fragment(template, *values, note=note)
 
 
@@ -403,9 +405,10 @@ def _subject(placeholder: str) -> str:
 
 
 def _parts_of(value: Word, before: list[_Part]) -> Sequence[_Part]:
-    """Return the parts for one template value.
+    """Convert a value that is inserted into a command template to command-line fragments.
 
-    A value that starts with a dash is joined to the preceding option with `=`, which modifies `before` in place.
+    A value that starts with a dash is joined to the preceding option with `=`. This modifies `before`, the list of
+    preceding fragments, in place.
     """
     if isinstance(value, Command):
         return value.parts if value else ()

@@ -29,7 +29,9 @@ type Maybe[T] = T | Unknown
 
 
 def known[T](facts: Maybe[tuple[T, ...]]) -> tuple[T, ...]:
-    """Return `facts`, or an empty tuple if they are unknown. Use this to search for evidence, not to conclude that
-    there is none.
+    """Return `facts`, or an empty tuple if they are unknown.
+
+    An empty result may therefore mean "unknown". Use it to search for evidence, but do not conclude from it that there
+    is none.
     """
     return () if isinstance(facts, Unknown) else facts

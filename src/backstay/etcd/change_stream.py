@@ -47,11 +47,12 @@ def newest_revision(kv: KV) -> int:
 
 
 def part_starts(start: int, newest: int) -> range:
-    """Split a backlog into parts and return the first revision of each, up to `MOST_PARTS`.
+    """Split a backlog of revisions into at most `MOST_PARTS` parts to be watched concurrently, and return the first
+    revision of each.
 
-    Parts overlap by one revision, because compaction may have removed some records from the first revision of a part.
-    The last 1,000 revisions are not assigned to a part, because etcd does not pause between reads once a watch has
-    caught up.
+    Consecutive parts overlap by one revision, because compaction may have removed some records from a part's first
+    revision. The last 1,000 revisions do not need a part of their own. A watch that reaches them has caught up, and
+    etcd then no longer pauses between reads.
     """
     return range(start, newest - PART_REVISIONS + 1, PART_REVISIONS - 1)[:MOST_PARTS]
 
@@ -98,7 +99,8 @@ class ChangeStream:
             for start, call in parts:
                 yield from self._batches(call, is_part=True)
                 call.cancel()
-                # This server does not send revisions in etcd's batch size, so fall back to a single watch.
+                # The watch delivered fewer revisions than etcd sends in one batch. This server batches differently, so
+                # fall back to a single watch.
                 if self._reached < start + PART_REVISIONS - 1:
                     self._cancel_calls()
                     return
@@ -114,9 +116,9 @@ class ChangeStream:
             self._connection.narrow_windows(_PART_WINDOW)
         requires_leader = self._caller.options.requires_leader
         call = self._connection.open(methods.WATCH.path, seconds=None, token=token, requires_leader=requires_leader)
-        # The first response only confirms the watch, and the second contains the events. Cancel a part as soon as the
-        # second response arrives. Otherwise, etcd would keep reading revisions for that watch until the part has been
-        # consumed.
+        # When watching one part of a backlog, cancel the watch as soon as its second response arrives. The first
+        # response only confirms the watch, and the second contains the events. Without the cancellation, etcd would
+        # keep reading revisions for the watch until the client had consumed that part.
         call.read_in_pieces(at_second_answer=_CANCEL if is_part else None)
         self._calls.append(call)
         if self._is_cancelled.is_set():
@@ -128,7 +130,9 @@ class ChangeStream:
         return call
 
     def _batches(self, call: RunningCall, *, is_part: bool) -> Iterator[WatchBatch]:
-        """Yield the events of one watch that have not been seen yet. The watch for a backlog part stops after its first
+        """Yield the events from one watch, skipping those that have already been yielded.
+
+        A long backlog is split into parts, each with its own watch. Such a watch (`is_part`) stops after the first
         response that contains events.
         """
         assert self._connection is not None

@@ -50,10 +50,11 @@ def compare_hashes(revision: int, hashes: Mapping[MemberId, HashKV]) -> Agreemen
 
 
 def hashes_of_earlier_compaction(clients: Mapping[MemberId, Client], revision: int) -> dict[MemberId, HashKV]:
-    """Return the stored hashes for a compaction other than the latest, without causing any member to compute a hash.
+    """Return the hashes that the members stored at an earlier compaction (not the latest one), without making any
+    member compute a new hash.
 
-    A restarted member has lost its stored hashes and returns a "compacted" error. A lagging member is skipped because
-    it would compute the hash.
+    A member that has restarted since then has lost its stored hashes and returns a "compacted" error. A member that has
+    not yet compacted this revision is skipped, because the request would make it compute the hash.
     """
 
     def ask(client: Client) -> HashKV | None:
@@ -63,8 +64,8 @@ def hashes_of_earlier_compaction(clients: Mapping[MemberId, Client], revision: i
 
 
 def hashes_of_last_compaction(clients: Mapping[MemberId, Client], revision: int) -> dict[MemberId, HashKV]:
-    """Return the members' hashes for the latest compaction. A member has to compute its hash if it is still compacting
-    or has restarted since.
+    """Return each member's HashKV for the latest compaction. A member normally has this hash stored, but must compute
+    it if the compaction is still running or the member has restarted since the compaction.
     """
     return _ask_all(clients, lambda client: client.maintenance.hash_kv(revision))
 

@@ -15,7 +15,9 @@ class Answer(Enum):
 
 
 class Assessment(NamedTuple):
-    """The results of the three checks on a backup. All are unknown for backups taken by earlier backstay releases."""
+    """The results of checking whether a backup is up to date, decryptable and complete. All three are unknown for
+    backups taken by earlier backstay releases.
+    """
 
     current: Answer = Answer.UNKNOWN
     """Whether the backup contains every write that the cluster had acknowledged when the snapshot started."""

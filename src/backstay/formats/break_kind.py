@@ -1,4 +1,6 @@
-"""The kinds of history break, and their encoding in the reason of a retention hold (docs/formats/history.md)."""
+"""The kinds of evidence that etcd may have lost data (history breaks), and how each kind is encoded in the reason field
+of a retention hold. See docs/formats/history.md.
+"""
 
 from enum import Enum
 
@@ -8,7 +10,8 @@ _BEFORE_KIND = "after this backup, "
 class BreakKind(Enum):
     """The kind of history break (evidence of data loss) that was detected after a backup.
 
-    The names and values are stored and public, so they must never change or contain data from etcd.
+    The names and values must never change, because they are stored. They are also public, so they must not contain data
+    from etcd.
     """
 
     WENT_BACK = "etcd went back to an earlier revision: it was emptied or restored"
@@ -21,8 +24,10 @@ class BreakKind(Enum):
 
     @property
     def code(self) -> str:
-        """The identifier of this kind in JSON documents, such as `went-back`. backstay 0.9.0 rejects unknown
-        identifiers, so `CHANGES_LOST` uses the identifier of `OTHER_HISTORY`.
+        """The identifier of this kind of data loss in JSON documents, such as `went-back`.
+
+        `CHANGES_LOST` has no identifier of its own, because backstay 0.9.0 rejects identifiers that it does not know.
+        It shares the identifier of `OTHER_HISTORY`.
         """
         if self is BreakKind.CHANGES_LOST:
             return BreakKind.OTHER_HISTORY.code
@@ -35,14 +40,16 @@ class BreakKind(Enum):
 
     @property
     def is_suspicion(self) -> bool:
-        """Whether data loss is only suspected, because normal operation could also explain it. The only effect of a
-        suspected loss is that a backup is retained.
+        """Whether data loss is only suspected, because normal operation could produce the same evidence. A suspected
+        loss causes a backup to be retained, but has no other effect.
         """
         return self is BreakKind.KEYS_LOST
 
     @property
     def is_deletion(self) -> bool:
-        """Whether keys were deleted but etcd kept its revision history. Restoring the keys resolves this kind of history break."""
+        """Whether this history break is only a deletion of keys, with etcd's revision history intact. Such a break is
+        resolved by restoring the keys.
+        """
         return self in (BreakKind.KEYS_LOST, BreakKind.ALL_KEYS_LOST)
 
 

@@ -23,7 +23,7 @@ _BASE64_TAGS = {21: base64.urlsafe_b64encode, 22: base64.standard_b64encode}
 _WHOLE_LIMIT = 1e21
 """Go prints floats of this magnitude or greater in exponent notation."""
 _ONE_BYTE_FOLLOWS = frozenset(bytes([header]) for header in (*range(24, 256, 32), 0x41, 0x61))
-"""The CBOR header bytes after which the decoder reads exactly one more byte, which is a number, a length or a one-byte string."""
+"""The CBOR header bytes that are followed by a one-byte field. That field is a number, a length or a one-byte string."""
 
 
 def decode(data: bytes) -> Any:

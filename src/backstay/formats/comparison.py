@@ -11,22 +11,24 @@ class ComparisonResult(Enum):
     """The outcome of comparing two backups. The values are part of the storage format."""
 
     CONTINUES = "continues"
-    """No history break (evidence of data loss) was found since the other backup, which is therefore allowed to expire."""
+    """Nothing indicates that etcd has lost data since the other backup, so the other backup may expire."""
     BREAK = "break"
     REVERTED = "reverted"
-    """The host took the other backup but no longer had a local record of it, which indicates that the host was rolled back."""
+    """The host took the other backup itself but no longer had a local record of it. This indicates that the host's disk
+    was reverted to an earlier state.
+    """
     NOT_COMPARED = "not compared"
     REPLACES = "replaces"
-    """A repair stored this backup to replace the other backup, which was lost. If the lost backup's sequence number is
-    unknown, the ID in `other` has sequence number 0.
+    """A repair stored this backup as a replacement for a lost one. The `other` field holds the lost backup's ID, with
+    sequence number 0 if the real number is unknown.
     """
 
 
 class Comparison(NamedTuple):
-    """The result of comparing a backup with `other`, which is the other backup's ID or file name.
+    """The result of comparing a backup with another backup, whose ID or file name is in `other`.
 
-    `series` identifies the backups taken with the same state directory, and `number` is this backup's position among
-    them. `series` is empty if the writer did not record the backup locally.
+    The backups taken with the same state directory form a series. `series` identifies this backup's series, and
+    `number` is its position in it. `series` is empty if the host did not keep a local record of the backup.
     """
 
     outcome: ComparisonResult

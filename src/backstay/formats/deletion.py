@@ -18,8 +18,8 @@ class DeletedKeys:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MassDeletion:
-    """The keys that are in `backup` but missing from this host's next backup. A Namespace object is counted among the
-    keys of its namespace.
+    """A mass deletion: the keys that are in `backup` but are missing from this host's next backup. When the keys are
+    grouped by namespace, a Namespace object is counted in the namespace that it defines.
     """
 
     backup: str
@@ -27,12 +27,12 @@ class MassDeletion:
     has_objects: bool
     """Whether the deleted keys are objects of a Kubernetes cluster that still exists."""
     is_reported: bool
-    """Whether this deletion is the data loss that the warning reports. This can be false for a held backup from another
-    host, because that backup may have been taken after the loss.
+    """Whether this deletion is the data loss that the warning reports. This can be false if the backup on hold was
+    taken by another host, which may have taken it after the reported loss.
     """
     restored: float | None = None
-    """The Unix time of the first backup in which at least 90% of the deleted keys had been restored. Workload resources
-    are not counted.
+    """The Unix time of the first backup in which at least 90% of the deleted keys existed again. Keys of workload
+    resources do not count towards this percentage.
     """
 
     @property

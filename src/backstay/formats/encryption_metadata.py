@@ -21,10 +21,10 @@ _PARTS_OF_LABEL = 5
 
 
 class SealingNote(NamedTuple):
-    """The encryption metadata of a database: a test ciphertext for each key, and the rule that selects a key for each
-    value.
+    """The encryption metadata stored in a database. It contains a test ciphertext for each encryption key, and the rule
+    that decides which key encrypts which value.
 
-    `consistent_index` is set only by decoding.
+    `consistent_index` is filled in only when the metadata is read from a database.
     """
 
     probes: tuple[bytes, ...]

@@ -133,25 +133,27 @@ def hash_kv(
     *,
     is_compacting: bool = False,
 ) -> HashKV:
-    """Compute the HashKV of the records in `pages` at revision `at`, which the caller must validate with
+    """Compute the HashKV of the records in `pages` at revision `at`. The caller must first validate the revision with
     `check_revision`.
 
-    This takes two passes and keeps one entry in memory for each user key that has a record at or below `at`. If
-    `is_compacting` is set, return the hash that etcd stores while compacting at `at`. In that case the `keep` set also
-    includes the tombstones at `at`, so it is not empty.
+    The records are read twice. Memory use is one entry for each user key that has a record at or below `at`.
+
+    If `is_compacting` is set, return the hash that etcd stores while compacting at `at`. etcd's set of revisions to
+    keep (`keep`) then also includes the tombstones at `at`, so the special case for an empty set does not apply.
     """
     kept, live = _kept_positions(pages, at, compact_revision)
     if not live and not is_compacting:
-        # With an empty `keep` set, the algorithm would also hash the records that a compaction deletes. Recompute
-        # `kept` to exclude them.
+        # There are no live keys, so etcd's set of records to keep is empty, and its algorithm would also hash the
+        # records that a compaction deletes. Select the records again at the compact revision to exclude them.
         kept, _ = _kept_positions(pages, compact_revision, compact_revision)
     return feed_hash(pages, at, compact_revision, kept, rule)
 
 
 def _kept_positions(pages: Pages, at: Revision, compact_revision: Revision) -> tuple[bytearray, int]:
-    """Return a flag for each record at or below the compact revision, and the number of user keys that exist at `at`.
+    """Determine which records survive the compaction, and count the user keys that exist at revision `at`.
 
-    The flags are in record order. A flag is 1 if the record is a put and is the latest version of its key at `at`.
+    Return the flags and the count. There is one flag for each record at or below the compact revision, in record order.
+    A flag is 1 if the record is a put and is the latest version of its key at revision `at`.
     """
     compacted = bytearray()
     newest: dict[bytes, int] = {}
@@ -163,8 +165,8 @@ def _kept_positions(pages: Pages, at: Revision, compact_revision: Revision) -> t
                 return compacted, live
             key = user_key(data, value_start, value_end)
             is_put = value_start - key_start != mvcc.TOMBSTONE_KEY_SIZE
-            # The lowest bit is set for a put. The other bits hold the position + 1, or 0 if the record is newer than
-            # the compact revision.
+            # Each key's latest record is packed into one integer. The lowest bit is set for a put. The other bits
+            # contain the record's index in `compacted` plus 1, or 0 if the record is newer than the compact revision.
             before = newest.get(key)
             if before is not None:
                 live -= before & 1
@@ -182,8 +184,8 @@ def _kept_positions(pages: Pages, at: Revision, compact_revision: Revision) -> t
 class HashFeed:
     """An incremental HashKV computation that processes one page at a time.
 
-    `kept` has one byte per record at or below the compact revision, in order, indicating whether the record is in the
-    `keep` set (see the module docstring). None means that the set is empty.
+    `kept` indicates which records at or below the compact revision are still hashed (the `keep` set in the module
+    docstring). It has one byte for each record in that range, in order. None means that the `keep` set is empty.
     """
 
     def __init__(
@@ -242,7 +244,9 @@ def feed_hash(
     kept: bytearray | None,
     rule: HashRule = CURRENT_RULE,
 ) -> HashKV:
-    """Compute the hash over `pages`, for callers that already have `kept` (see `HashFeed`)."""
+    """Compute the HashKV of `pages` when the caller already knows which records survive compaction. See `HashFeed` for
+    the format of `kept`.
+    """
     feed = HashFeed(at, compact_revision, kept, rule)
     for data, spans in pages():
         feed.feed(data, spans)

@@ -1,10 +1,11 @@
 """Encodes and decodes `NAME.hold`, the file that protects a plain-file backup from deletion (docs/formats/history.md).
 
-    after this backup, etcd has lost many of its keys, ...      the reason; free text if written by an operator
-    most keys are back                                          after a restore; later `all keys are back since TIME`
+The first line is the reason for the hold, such as `after this backup, etcd has lost many of its keys, ...`. An operator
+can write any text there. A second line is added once the keys are restored: `most keys are back`, and later
+`all keys are back since TIME`.
 
-Only this module depends on the wording of the file. Hosts running older releases may share the directory and interpret
-any second line as a restore, so new information must go in a separate file.
+Only this module depends on the wording of the file. New information must go in a separate file, because hosts running
+older releases may share the directory and interpret any second line as a restore.
 """
 
 from contextlib import suppress
@@ -37,7 +38,7 @@ class HoldFile(NamedTuple):
 
     @property
     def is_for_deletion(self) -> bool:
-        """Whether the hold was caused by deleted keys and is released once they are restored."""
+        """Whether the retention hold was placed because keys were deleted. Such a hold is lifted once the keys are restored."""
         return self.kind is not None and self.kind.is_deletion
 
 
@@ -52,7 +53,9 @@ def encode_hold_file(hold: HoldFile) -> bytes:
 
 
 def decode_hold_file(content: bytes) -> HoldFile:
-    """Parse a retention hold file. Any content is a valid hold, and an unrecognised line does not release it."""
+    """Parse a retention hold file. The file protects its backup from deletion whatever it contains, so an unrecognised
+    line does not lift the hold.
+    """
     reason, _, progress = content.decode(errors="replace").strip().partition("\n")
     kind = decode_hold_reason(reason)
     since = None

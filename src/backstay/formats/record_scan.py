@@ -63,7 +63,7 @@ class KeyspaceTotals:
     `snapshot status` counts this key.
     """
     last_version_gap: int = 0
-    """The revision of the latest record that follows a gap in its key's versions, or 0 if there is no gap."""
+    """The latest revision at which a key's version number skips ahead, or 0 if no version is missing."""
 
     @property
     def key_count(self) -> int:
@@ -80,7 +80,9 @@ _POSITION_SHIFT = 105
 _LIFE_MASK = (1 << _POSITION_SHIFT) - 1
 _NEXT_VERSION = 1 << _VERSION_SHIFT
 _LEFT = 2
-"""The value in `_kept` for a put that survives compaction but is superseded by a later record."""
+"""The marker in the `_kept` array for a put that survives compaction although its key was changed again after the
+compact revision.
+"""
 
 
 class KeyspaceSurvey:
@@ -221,7 +223,9 @@ class KeyspaceSurvey:
                     TOMBSTONE_STRAY, f"revision {main}", f"the record deletes {_shown(item.key)}, which did not exist"
                 )
             elif before is not None and not before & 1:
-                self._note_gap(main, item.key)  # etcd omits the second deletion from its index, so watches miss it.
+                # The key was deleted twice in a row. etcd omits the second deletion from its index, so watches do not
+                # see it.
+                self._note_gap(main, item.key)
             self._leases.pop(item.key, None)
             self._remember(main, item.key, False, 0, 0)
             return
@@ -264,8 +268,9 @@ class KeyspaceSurvey:
             return
         if before is not None and plausible and self._compact > 1:
             self._note_gap(main, key)
-        # If the key's previous record is at or below the compact revision, compaction may have removed the records in
-        # between. Any other version gap means that etcd miscounted, which is indistinguishable from corruption.
+        # A gap in a key's version numbers is acceptable if its previous record is at or below the compact revision,
+        # because compaction may have removed the records in between. Any other gap means that etcd counted the versions
+        # incorrectly, which cannot be distinguished from corruption.
         if before is None or before <= _LIFE_MASK or not plausible:
             self._report(
                 RECORD_INCONSISTENT,
@@ -311,11 +316,11 @@ class KeyspaceSurvey:
 
     @property
     def kept(self) -> bytearray:
-        """One flag for each record at or below the compact revision. The flag is 1 if the record is a put and the
-        latest version of its key, and 0 otherwise.
+        """One flag for each record at or below the compact revision, which selects the records to hash. Pass the flags
+        to `feed_hash` to hash the latest revision.
 
-        Pass this to `feed_hash` to hash the latest revision. If there are no live keys, the flag is 1 for every record
-        that survives compaction, because HashKV then includes all of those records.
+        Normally, the flag is 1 if the record is a put and the latest version of its key, and 0 otherwise. If there are
+        no live keys, HashKV includes every record that survives compaction, so the flag is 1 for all of those records.
         """
         is_anything_live = any(life & 1 for life in self._newest.values())
         return self._kept.replace(b"\2", b"\0" if is_anything_live else b"\1")

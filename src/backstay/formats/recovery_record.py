@@ -29,12 +29,16 @@ class RecoveryRecord:
     files: tuple[str, ...] = ()
     """The digests of the files and directories that were considered as recovery sources."""
     counted_keys: int | None = None
-    """The number of restored keys that count towards `max_key_loss`, or None if an older release wrote the record."""
+    """The number of restored etcd keys that the mass deletion check (`max_key_loss`) takes into account. None if an
+    older backstay release wrote the record.
+    """
     continued: tuple[str, ...] = ()
-    """The IDs or file digests of the backups whose data is included in the recovery source, as confirmed by a comparison."""
+    """The IDs or file digests of the backups whose data was not lost in the recovery: a comparison confirmed that the
+    recovery source includes their data.
+    """
     given_up: tuple[str, ...] = ()
-    """The backups whose data was discarded. The recovery plan reported that the recovery source was missing some of
-    their data, or might be.
+    """The backups whose data the recovery discarded. For each of them, the recovery plan reported that some of its data
+    was, or might be, missing from the recovery source.
     """
     source_time: str = ""
     """The point in time of the restored data, in ISO 8601. Empty if it is unknown or if no later writes were discarded."""
@@ -69,10 +73,10 @@ class RecoveryRecord:
         )
 
     def covers(self, backup: str) -> bool:
-        """Check whether `backup` was present in a location that this recovery searched. This alone does not release a
-        hold on the backup.
+        """Check whether `backup` was present in one of the locations that this recovery searched. If the backup is
+        protected by a retention hold, this alone is not enough to lift the hold.
 
-        `backup` is a backup ID in a repository or the digest of a file.
+        `backup` is the ID of a backup in a repository, or the digest of a backup file.
         """
         lineage, _, sequence = backup.partition("-")
         if not sequence:
@@ -86,10 +90,10 @@ def encode_recoveries(records: Iterable[RecoveryRecord]) -> bytes:
 
 
 def decode_recoveries(value: bytes | None) -> tuple[RecoveryRecord, ...]:
-    """Decode the recovery records in `value`.
+    """Decode the stored records of past recoveries.
 
-    A corrupt value yields no records, so no data loss is treated as accepted and the operator is asked to confirm
-    again.
+    If `value` is corrupt, no records are returned. Any data loss that the operator accepted in those recoveries is then
+    forgotten, so the operator is asked to confirm it again.
     """
     try:
         return tuple(map(record_from_json, json.loads(value or b"[]")))

@@ -22,8 +22,9 @@ def has_too_many_values(json_text: bytes, limit: int) -> bool:
 
 
 class SizeBudget:
-    """A size limit for decoded data, which error messages refer to as `subject`. Each occurrence of a value counts as
-    its text length plus a few bytes of overhead.
+    """A size limit for decoded data. `subject` describes the data in error messages.
+
+    A value is counted every time it occurs, as the length of its text plus a few bytes of overhead.
     """
 
     def __init__(self, limit_bytes: int, subject: str) -> None:

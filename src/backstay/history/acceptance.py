@@ -40,14 +40,17 @@ def decode_acceptances(lines: Iterable[str], cluster: str) -> set[Acceptance]:
 
 
 def is_accepted_elsewhere(kept: KeptBackup, accepted: Iterable[Acceptance], max_key_loss: float) -> bool:
-    """Check whether the losses in `accepted` account for the data loss after the backup `kept`.
+    """Check whether the data loss after the backup `kept` is explained by losses that the operator has already
+    acknowledged (`accepted`).
 
-    A destination that was unavailable may have missed several deletions. The key count must therefore not have dropped
-    by more than `max_key_loss` before, between or after the accepted deletions.
+    If a destination was unavailable for a while, its one loss may span several deletions, and all of them must have
+    been acknowledged. The key count must therefore not have dropped by more than `max_key_loss` before, between or
+    after the acknowledged deletions.
     """
     since, until = kept.since.timestamp(), kept.until.timestamp()
     alike = sorted((one for one in accepted if one.is_deletion == kept.is_deletion), key=lambda one: one.since)
-    # Compare midpoints, because backups take time and the intervals of consecutive losses therefore overlap slightly.
+    # Backups take time, so the time intervals of two consecutive losses overlap slightly. An overlap therefore does not
+    # show that two losses are the same. Require the midpoint of the accepted loss to fall within this interval instead.
     if not kept.is_deletion:
         return any(since < (one.since + one.until) / 2 < until for one in alike)
     falls = [one.counts for one in alike if len(one.counts) == 2 and since < one.until and one.since < until]

@@ -1,7 +1,8 @@
-"""Checks etcd's data against the changes in an archive batch. This module does no I/O.
+"""Checks whether etcd's data is consistent with the changes in one batch of the change archive. This module does no
+I/O.
 
-It applies the rules of `relation` when only part of the earlier data is known. The comparison therefore does not need
-the batch's base backup or the other batches, which the host may be unable to read.
+The host may be unable to read the other batches or the backup that the batch follows. This module therefore applies the
+comparison rules of the `relation` module to the part of the earlier data that the batch contains.
 """
 
 from bisect import bisect_right
@@ -14,22 +15,27 @@ from backstay.repository.records import StoredRecord, record_digest
 
 
 class ArchiveComparison:
-    """A comparison of a fingerprint of etcd's data with any number of archive batches, in any order."""
+    """Compares archive batches with a fingerprint of etcd's data (its revisions and record hashes). Any number of
+    batches can be compared, in any order.
+    """
 
     def __init__(self, state: Fingerprint) -> None:
         self._state = state
 
     def is_conclusive(self, end: int) -> bool:
-        """Check whether etcd has reached revision `end` and has not compacted it. If so, a matching batch implies that
-        the earlier batches in its chain match too.
+        """Check whether it is enough to compare etcd with the archive batch that ends at revision `end`.
+
+        It is enough if etcd has reached that revision and has not compacted it. If the batch matches, the batches that
+        lead up to it must then match too.
         """
         return self._state.compact_revision < end <= self._state.revision
 
     def contradiction(self, start: int, end: int, records: Iterable[StoredRecord]) -> str:
-        """Return a description of how etcd's data contradicts the archived changes, or an empty string if it does not.
+        """Describe how etcd's data contradicts the archived changes, or return an empty string if it does not.
 
-        `records` must contain all changes after revision `start`, up to and including `end`. Changes newer than the
-        fingerprint are ignored. A missing key is also ignored, because its deletion may have been compacted.
+        `records` must contain all changes after revision `start`, up to and including `end`. etcd's data is known only
+        from a summary (fingerprint), so changes newer than that summary are ignored. A key that is missing from etcd is
+        not a contradiction, because its deletion may have been compacted.
         """
         state = self._state
         unmatched = self._digests_between(start, end)
@@ -72,8 +78,8 @@ class ArchiveComparison:
         }
 
     def _key_contradiction(self, record: StoredRecord) -> str:
-        """Compare an archived change with the current version of its key, and return a description of any
-        contradiction. This is used for changes that etcd has since compacted.
+        """Check an archived change that etcd has since compacted, by comparing it with the current version of its key.
+        Return a description of the contradiction, or an empty string if they are consistent.
         """
         keys = self._state.keys
         if keys is None or (at := self._positions.get(key_hash(record.key))) is None:

@@ -43,8 +43,10 @@ _log = logging.getLogger(__name__)
 
 @dataclass
 class BreakCheck:
-    """The data loss check for one new backup. `ledger` provides access to the backup destination, and `host` is this
-    host's local record of its backups in that destination.
+    """The check that determines, for one new backup, whether etcd has lost data.
+
+    `ledger` gives access to the backups and retention holds at the destination. `host` is this host's local record of
+    the backups that it has stored there.
     """
 
     ledger: Ledger
@@ -53,17 +55,19 @@ class BreakCheck:
     counts_elsewhere: CountsSince = lambda _: ()
     """A callback that returns the key counts of the cluster's backups in other destinations."""
     compare_aside: Callable[[Compared], Break | None] = lambda _: None
-    """A callback that compares the stored backup with the fingerprints that are kept outside `host`. If it finds a
-    history break and places a hold, it returns the break.
+    """A callback that compares the stored backup with additional baselines that are not in this host's own record
+    (`host`), such as an earlier host's last backup. If it finds evidence of data loss and places a retention hold, it
+    returns that evidence.
     """
     lost_changes: Callable[[LastBackup, bool], str] = lambda *_: ""
-    """A callback that returns evidence that etcd is missing changes archived after a backup, or an empty string.
+    """A callback that checks whether etcd is missing changes that were archived after the given backup. It returns the
+    evidence, or an empty string if there is none.
 
     If the second argument is true, a loss is reported only if the archived changes include user keys.
     """
     fallback: LastBackup | None = None
-    """The last backup taken by a release that did not store fingerprints. Used as the baseline if `host` has no
-    recorded backup.
+    """The last backup taken by an older backstay release that did not store fingerprints (revisions and record hashes).
+    The new backup is compared with it if this host has no record of any other backup.
     """
 
     broken: Break | None = field(default=None, init=False)
@@ -72,11 +76,14 @@ class BreakCheck:
     """Findings about fingerprints and retention holds that could not be saved."""
 
     def begin(self, new: LastBackup, *, seed: str, may_be_ahead: Callable[[LastBackup], bool]) -> Compared:
-        """Run the steps of the check that precede storing `new`. Storage errors are propagated.
+        """Run the part of the data loss check that takes place before the `new` backup is stored. Storage errors are
+        propagated.
 
-        `seed` is used to derive the ID of the host's first backup series. `may_be_ahead` checks whether the last backup
-        can be newer than `new` without any data loss. That is the case if `new` is stale, or if the last backup
-        completed while `new` was being read.
+        `seed` is used to derive the ID of the host's first series of backups.
+
+        The last backup can be newer than the new one even though no data was lost. This happens if the new backup
+        contains stale data, or if the last backup completed while the new one was being read. The `may_be_ahead`
+        callback checks for these cases.
         """
         found, is_ready = self._recall(new)
         found = self._compare(found, may_be_ahead)
@@ -88,16 +95,16 @@ class BreakCheck:
         return found
 
     def finish(self, found: Compared, name: str, completed: datetime) -> bool:
-        """Complete the check after the backup has been stored as `name`. Return whether the host is ready for its next
-        backup.
+        """Complete the data loss check after the backup has been stored as `name`. Return whether the host is ready for
+        its next backup.
 
-        A failure to place a hold or to record the backup is reported as a finding instead of being raised, because the
-        backup itself succeeded.
+        The backup itself has succeeded at this point. A failure to place a retention hold, or to record the backup
+        locally, is therefore reported as a finding instead of being raised.
         """
         found = replace(found, new=replace(found.new, id=found.new.id or name, name=name, time=completed))
         if not self.ledger.holds_first and not self._try_to_hold(found):
-            # The backup before the history break is still recorded as the last one, so the next run will retry the
-            # hold.
+            # The hold could not be stored, so do not record the new backup as the last one. The next run then compares
+            # with the backup from before the data loss again, and retries the hold.
             return False
         self._release(found)
         return self._remember(found)
@@ -105,10 +112,11 @@ class BreakCheck:
     # --- recall ---
 
     def _recall(self, new: LastBackup) -> tuple[Compared, bool]:
-        """Load the host's record of its backups and complete any interrupted check.
+        """Load this host's record of its earlier backups, and complete any data loss check that was interrupted.
 
-        Return the initial comparison for `new`, and whether `new` may be saved as pending. If the interrupted check
-        could not be completed, its backup must remain pending, so `new` cannot be saved.
+        Return the initial comparison result for the backup `new`, and whether that backup may be recorded as awaiting
+        its check. The second value is False if the interrupted check could not be completed, because the earlier backup
+        must then remain the pending one.
         """
         memory = self.host.recall(self.ledger.own_backups_since)
         found = Compared(new=new, memory=memory, finished=memory.remembered)
@@ -120,21 +128,22 @@ class BreakCheck:
         return replace(found, memory=Memory(remembered), interrupted=backup.name), is_ready
 
     def _compare_again(self, backup: LastBackup, memory: Memory, stored: Comparison) -> Compared:
-        """Reconstruct the result of an interrupted check. The stored backup records the outcome, but not the kind of
-        history break.
+        """Reconstruct the result of a data loss check that was interrupted. The backup's metadata records the outcome
+        of the check but not the kind of loss, so the comparison has to be repeated.
         """
         found = self._compare(Compared(new=backup, memory=memory, comparison=stored), lambda _: False)
         if stored.outcome is ComparisonResult.REVERTED:
             return self._after_revert(found, stored.other)
-        # A history break detected from the change archive starts a new backup lineage. So does a recovery, but a
-        # deletion alone does not.
+        # Work out whether the change archive detected the history break. In that case, the backup started a new lineage
+        # (chain of backups). A recovery also starts one, so it must be ruled out. A deletion alone does not start one.
         is_of_archive = any(
             not self._share_lineage(last, backup) and not backup.state.recoveries_since(last.state)
             for last in memory.remembered[-1:]
         )
         is_unexplained = found.broken is None or (found.broken.kind.is_deletion and is_of_archive)
         if stored.outcome is ComparisonResult.BREAK and is_unexplained:
-            # If no new lineage was started, the host must have compared against its `fallback` backup.
+            # If the break did not start a new lineage, the interrupted check must have found it by comparing with the
+            # `fallback` backup, which an older release took.
             kind = BreakKind.CHANGES_LOST if is_of_archive else BreakKind.OTHER_HISTORY
             broken = Break(kind, f"detected by backup {backup.name}")
             return replace(found, previous=stored.other, broken=broken, after_last=broken)
@@ -171,19 +180,19 @@ class BreakCheck:
         )
 
     def _compare_with_archive(self, found: Compared) -> Compared:
-        """Check whether etcd has lost changes that were archived after the last backup, even if it still matches that
-        backup.
+        """Check whether etcd has lost changes that were archived after the last backup. This can happen even if etcd
+        still matches the backup itself.
 
-        This loss takes precedence over a mass deletion, whose hold would be released as soon as the deleted keys were
-        restored.
+        If a mass deletion was also detected, report the lost changes instead. A mass deletion would protect the backup
+        from expiry only until the deleted keys were restored.
         """
         if found.last is None or (found.broken is not None and not found.broken.kind.is_deletion):
             return found
-        # Deletions are measured from the last regular backup, but the change archive continues from the most recent
-        # backup of any kind.
+        # Use the most recent backup of any kind, because the change archive continues from it. `found.last` may be
+        # older, because deletions are measured from the last regular backup.
         last = found.memory.remembered[-1] if found.memory.remembered else found.last
-        # Diverging from an empty backup is not a history break. The member may also have rejoined the cluster of an
-        # earlier backup.
+        # Here, a new revision history does not always mean data loss. The last backup may have been empty, or the
+        # member may have rejoined the cluster from which an earlier backup was taken.
         if found.has_left_history and not all(backup.fingerprint().is_empty for backup in found.memory.remembered):
             return found
         if found.new.state.recoveries_since(last.state):  # An operator chose this data in a recovery.
@@ -209,10 +218,11 @@ class BreakCheck:
     # --- note ---
 
     def _note(self, found: Compared, seed: str) -> Compared:
-        """Save the new fingerprint as pending and assign the backup its series number.
+        """Record the new backup's fingerprint as pending in this host's local state, and give the backup the next
+        number in the host's series.
 
-        If saving fails, the backup is left unnumbered, because the next run would otherwise conclude that the host was
-        rolled back.
+        If saving fails, the backup is left unnumbered. Otherwise, the next run would find a numbered backup that is
+        missing from the local state, and would conclude that the host was rolled back.
         """
         comparison = found.memory.comparison(found.previous, is_break=found.broken is not None, seed=seed)
         new = replace(found.new, series=comparison.series, number=comparison.number)
@@ -229,7 +239,9 @@ class BreakCheck:
         self.broken = hold_before_break(self.ledger, found, self.max_key_loss) or self.broken
 
     def _try_to_hold(self, found: Compared) -> bool:
-        """Place any required retention holds. Return False if a history break was found but its hold could not be stored."""
+        """Protect the backups from before any detected data loss by placing retention holds. Return False if a history
+        break was found but the hold could not be stored.
+        """
         try:
             self._hold(found)
         except errors.BackstayError as problem:
@@ -260,9 +272,10 @@ class BreakCheck:
         return True
 
     def _superseded(self, found: Compared) -> LastBackup | None:
-        """Return the backup that the new one supersedes in the host's local record, if any.
+        """Return the backup that the new backup replaces in this host's local record, or None.
 
-        The host keeps the backup before a history break and the last backup of every other lineage.
+        Two kinds of backup are never replaced: the one before a possible data loss (a history break), and the last one
+        in every other chain of backups (lineage).
         """
         own = [backup for backup in found.memory.remembered if self._share_lineage(backup, found.new)]
         if any(backup is found.last for backup in own):
@@ -276,11 +289,14 @@ class BreakCheck:
         return next((last for last in self.host.read()[-1:] if found.is_overtaken or last.id not in known), None)
 
     def _remember_newer(self, found: Compared, other: LastBackup) -> None:
-        """Record the newer of two concurrent backups. Neither was compared with the other, so the older one must be
-        released explicitly before it can expire.
+        """Record the newer of two backups that ran concurrently.
+
+        A backup can expire only after it has been compared with a later one to check for data loss. Neither run
+        compared these two backups, so the older one needs an explicit release (a note that allows it to expire).
         """
         new = found.new
-        # The other process assumed that this run had been killed and has already recorded the backup.
+        # `other` is this same backup. Another process assumed that this run had been killed, and recorded the backup
+        # for it.
         if other.id == new.id:
             return
         if new.state.revision < other.state.revision:

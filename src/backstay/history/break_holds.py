@@ -1,7 +1,7 @@
-"""Decides which backups to put on hold after a history break, for any type of destination. Storage errors are
-propagated.
+"""Decides which backups to protect with a retention hold when etcd appears to have lost data (a history break). This
+works for any type of destination. Storage errors are propagated.
 
-Each host detects the same break when it takes its next backup. Only the first host places a hold, so that the operator
+Every host detects the same loss when it takes its next backup. Only the first host places a hold, so that the operator
 has to decide only once.
 """
 
@@ -27,20 +27,22 @@ _AFTER_UNHELD_BREAK = (
 
 
 def hold_before_break(ledger: Ledger, found: Compared, max_key_loss: float) -> Break | None:
-    """Place a hold on the backups that contain the data from before a history break.
+    """Protect the backups from before a history break (evidence that etcd has lost data) by placing a retention hold on
+    them.
 
-    Return the break to report. Return None if there is no break, if an operator has already accepted it, or if the
-    check is left to another host.
+    Return the break so that it can be reported. Return None if there is no break, if an operator has already accepted
+    it, or if the check is left to another host.
     """
-    # Apply recoveries first, because a hold that is about to be released could hide the new history break.
+    # First lift the holds that recoveries have resolved. If such a hold were still in place, a new data loss could be
+    # mistaken for one that has already been reported.
     apply_recoveries(ledger, found, max_key_loss)
     if found.broken is None:
         return _hold_unremembered(ledger, found, max_key_loss)
     if found.broken.kind is BreakKind.REVERTED and _is_left_to_witness(ledger, found, max_key_loss):
         return None
     known = ledger.known_breaks()
-    # The first backup in a hold determines the date of the loss, so backups from before an earlier recovery are listed
-    # last.
+    # The date of the loss is taken from the first backup in the hold. Backups from before an earlier recovery are
+    # therefore listed last, so that they do not determine the date.
     names = [*_unreported(ledger, found, found.broken, known), *_rolled_back(ledger, found, known)]
     if names:
         ledger.hold(names, found.broken, found)
@@ -48,9 +50,9 @@ def hold_before_break(ledger: Ledger, found: Compared, max_key_loss: float) -> B
 
 
 def unheld_findings(ledger: Ledger, host: LastBackups, place: str) -> list[Finding]:
-    """Return a finding if the host's next backup will place a retention hold.
+    """Return a finding if an earlier backup needs a retention hold and this host's next backup run will place it.
 
-    This happens if the host was rolled back, or if a backup run was killed before it stored its hold.
+    This happens if the host was rolled back, or if a backup run was killed before it could store the hold.
     """
     memory = host.recall(ledger.own_backups_since)
     if memory.later is None or (stored := memory.later.comparison) is None:
@@ -82,38 +84,45 @@ def unheld_findings(ledger: Ledger, host: LastBackups, place: str) -> list[Findi
 
 
 def _unreported(ledger: Ledger, found: Compared, broken: Break, known: KnownBreaks) -> list[str]:
-    """Return the last backups that contain the lost data.
+    """Return the last backups that still contain the data that etcd has lost.
 
-    If another host or an interrupted run has already reported the loss, return only the later backups whose loss that
-    report does not cover.
+    Another host or an interrupted run may already have reported the loss. In that case, return only the later backups
+    that contain lost data which that report does not cover.
     """
     copies = ledger.last_copies(found)
     reported = _reported(known, is_reverted=broken.kind is BreakKind.REVERTED)
     if found.previous not in reported:
         is_held = any(copy.name in known.still_held for copy in copies)
         return [] if is_held else [copy.name for copy in copies]
-    # The known history break does not explain why etcd is also missing the data of later backups.
+    # etcd is also missing the data of later backups, which the loss that was already reported does not explain.
     if broken.has_left_history:
         return [copy.name for copy in copies if copy.is_later and copy.name not in reported]
     return []
 
 
 def _reported(known: KnownBreaks, *, is_reverted: bool) -> set[str]:
-    """Return the backups that are followed by a known history break, whether or not an operator has resolved it."""
-    # If this host was rolled back, the other hosts have not seen the backups that it no longer has a record of.
+    """Return the backups after which data loss (a history break) has already been detected, whether or not an operator
+    has resolved it.
+    """
+    # A rolled-back host has lost its record of some backups. The other hosts have not seen those backups, so in that
+    # case count only the backups that were actually put on hold.
     held = known.ever_held if is_reverted else before_breaks(known.backups, known.ever_held)
     return {*known.given_up, *held}
 
 
 def _rolled_back(ledger: Ledger, found: Compared, known: KnownBreaks) -> list[str]:
-    """Return the backups that must be held again because the recovery that released their holds has been rolled back."""
+    """Return the backups that need a retention hold again. A recovery lifted their holds, but that recovery has since
+    been rolled back.
+    """
     if found.last is None or not (undone := found.last.state.recoveries_since(found.new.state)):
         return []
     return [name for name in ledger.released_by(undone, found) if name not in known.still_held]
 
 
 def _is_left_to_witness(ledger: Ledger, found: Compared, max_key_loss: float) -> bool:
-    """Check whether this rolled-back host can leave the data loss check to another host that has a later backup."""
+    """Check whether this host can leave the data loss check to another host. This applies when this host has been
+    rolled back to an earlier state and the other host has taken a later backup.
+    """
     state = found.new.state
 
     def is_ahead(witness: StoredBackup) -> bool:
@@ -127,8 +136,9 @@ def _is_left_to_witness(ledger: Ledger, found: Compared, max_key_loss: float) ->
 
 
 def _hold_unremembered(ledger: Ledger, found: Compared, max_key_loss: float) -> Break | None:
-    """Put the previous backup on hold if this host has no fingerprint for it and its unencrypted metadata indicates a
-    history break.
+    """Check for data loss when this host has no fingerprint of the previous backup to compare with. That backup's
+    unencrypted metadata is used instead. If the metadata indicates a history break, place a retention hold on the
+    backup.
     """
     if found.is_overtaken or (found.previous and not found.memory.is_outdated):
         return None
@@ -146,7 +156,7 @@ def _break_by_measures(ledger: Ledger, found: Compared, last: StoredBackup, max_
         return None
     if not found.previous and measures.revision is not None and state.revision < measures.revision:
         return find_break(state, Fingerprint(revision=measures.revision), "", max_key_loss)
-    # A hold is needed only if `last` was taken without a baseline to compare against. Any other backup is retained
-    # anyway until it has been compared.
+    # A retention hold is needed only if the backup `last` had no earlier backup to be compared with when it was taken.
+    # In all other cases, the backup is retained anyway until it has been compared.
     needs_hold = last.comparison is not None and last.comparison.outcome is ComparisonResult.NOT_COMPARED
     return find_fall(state, measures.keys, max_key_loss) if needs_hold else None

@@ -25,7 +25,9 @@ class Break:
 
     @property
     def has_left_history(self) -> bool:
-        """Whether etcd has diverged from the backup's revision history, and therefore also from later backups of that history."""
+        """Whether etcd's revision history has diverged from the backup's. If so, etcd has also diverged from any later
+        backups that continue the backup's history.
+        """
         return self.kind in (BreakKind.WENT_BACK, BreakKind.OTHER_HISTORY, BreakKind.CHANGES_LOST)
 
     def __str__(self) -> str:
@@ -39,17 +41,18 @@ def find_break(
     max_key_loss: float,
     between: Iterable[KeyCount] = (),
 ) -> Break | None:
-    """Return the history break between `backup` and the later fingerprint `state`, or None if there is none or an
-    operator accepted it in a recovery.
+    """Check whether etcd lost data between two fingerprints: `backup` and the later `state`. Return the evidence as a
+    history break, or None if no data was lost or an operator accepted the loss in a recovery.
 
-    `backup_id` has the format that `RecoveryRecord.covers` expects. If it is empty, recoveries are not taken into
-    account. `between` is passed to `has_lost_keys`.
+    `backup_id` is the backup's ID in a repository or the digest of its file (see `RecoveryRecord.covers`). If it is
+    empty, recoveries are not taken into account. `between` contains the key counts of the intervening backups (see
+    `has_lost_keys`).
     """
     if backup.is_empty:
         return None
     if may_continue(state, backup):
-        # A recovery that continues the backup's history did not discard any of its data, so it cannot explain missing
-        # keys.
+        # etcd continues the backup's history, so no recovery has discarded any of the backup's data. A recovery
+        # therefore cannot explain missing keys.
         if not has_lost_keys(state, backup, max_key_loss, between):
             return None
         return Break(BreakKind.ALL_KEYS_LOST if state.is_empty else BreakKind.KEYS_LOST, describe_fall(state, backup))
@@ -62,7 +65,9 @@ def find_break(
 
 
 def find_fall(state: Fingerprint, keys: int | None, max_key_loss: float) -> Break | None:
-    """Return a history break if the key count has dropped too far since a backup for which only the count (`keys`) is known."""
+    """Return a history break (evidence of data loss) if the key count has dropped too far since an earlier backup. Use
+    this if only that backup's key count (`keys`) is known.
+    """
     if keys is None or state.counted_keys is None or not has_fallen(keys, state.counted_keys, max_key_loss):
         return None
     kind = BreakKind.ALL_KEYS_LOST if state.is_empty else BreakKind.KEYS_LOST
@@ -70,8 +75,8 @@ def find_fall(state: Fingerprint, keys: int | None, max_key_loss: float) -> Brea
 
 
 def continues_whole(state: Fingerprint, older: Fingerprint, max_key_loss: float) -> bool:
-    """Check whether etcd went from `older` to `state` through normal writes alone, without losing many keys. Return
-    False if `older` is empty.
+    """Check whether etcd's data (`state`) developed from an earlier state (`older`) through normal writes alone,
+    without losing many keys. Return False if the earlier state is empty.
     """
     if older.is_empty or state.recoveries_since(older):
         return False
@@ -79,14 +84,15 @@ def continues_whole(state: Fingerprint, older: Fingerprint, max_key_loss: float)
 
 
 def has_returned_to(state: Fingerprint, held: Fingerprint, since: Iterable[Fingerprint], max_key_loss: float) -> bool:
-    """Check whether etcd again contains the data of `held`, a backup on hold for a history break. `since` lists the
-    backups in between.
+    """Check whether etcd has regained the data of the backup `held`, which was put on hold when etcd appeared to lose
+    data. `state` describes etcd's current data, and `since` lists the backups taken in between.
 
-    A member that was restored from an old disk can also appear to continue the backup, once it has passed the lost
-    revisions and compacted them. After a compaction, one of the following must therefore be true:
+    A member that was restored from an old disk eventually reaches the lost revision numbers again. Once it has
+    compacted those revisions, it appears to continue from the backup even though the data is still lost. After a
+    compaction, one of the following must therefore also be true:
 
-    * `state` contains the backup's last write to a user key.
-    * `state` has regained a lost write, and the backup has no user key that was created after that write.
+    * etcd contains the backup's last write to a user key.
+    * etcd has regained one of the lost writes, and the backup has no user key that was created after that write.
     """
     if held.keys is None or not continues_whole(state, held, max_key_loss):
         return False
@@ -103,9 +109,10 @@ def has_returned_to(state: Fingerprint, held: Fingerprint, since: Iterable[Finge
 
 
 def with_evidence(open_breaks: Sequence[Finding], new: Break | None) -> tuple[Finding, ...]:
-    """Append the evidence for the `new` history break to the last of `open_breaks`, which are ordered oldest first.
+    """Add the details of a newly detected history break (a sign of data loss) to the most recent unresolved one.
+    `open_breaks` is ordered oldest first.
 
-    The stored holds do not include this evidence because they are not encrypted.
+    The retention holds that record these breaks are stored unencrypted, so they do not contain the details.
     """
     if new is None or not open_breaks:
         return tuple(open_breaks)
@@ -114,8 +121,10 @@ def with_evidence(open_breaks: Sequence[Finding], new: Break | None) -> tuple[Fi
 
 
 def revert_break(state: Fingerprint, forgotten_id: str, name: str, max_key_loss: float) -> Break | None:
-    """Return the history break for a host that was rolled back and therefore has no record of its own backup `name`.
-    Return None if a recovery accounts for that backup.
+    """Return evidence of data loss (a history break) for a host that has no record of a backup that it took, which
+    means that the host was rolled back. `name` is the name of that backup.
+
+    Return None if a recovery explains why the record is missing.
     """
     if is_accepted(state, forgotten_id, max_key_loss):
         return None
@@ -123,32 +132,38 @@ def revert_break(state: Fingerprint, forgotten_id: str, name: str, max_key_loss:
 
 
 def is_accepted(state: Fingerprint, backup_id: str, max_key_loss: float, since: Fingerprint | None = None) -> bool:
-    """Check whether a backup existed when an operator confirmed a recovery, and etcd still contains the recovered data.
+    """Check whether etcd is expected to differ from a backup because of a deliberate recovery.
 
-    If so, etcd is expected to have diverged from that backup. `since` is the backup's fingerprint, if known.
+    This is the case if the backup already existed when an operator confirmed a recovery, and etcd still contains the
+    recovered data. `since` is the backup's fingerprint (its revisions and record hashes), if known.
     """
     recoveries = state.recoveries if since is None else state.recoveries_since(since)
-    # Check every recovery, because a later one may not have seen a backup that an earlier one accounted for.
+    # Check every recovery, not just the last. The backup may have been known to an earlier recovery but not to a later
+    # one.
     is_covered = any(recovery.covers(backup_id) for recovery in recoveries)
     return is_covered and has_data_of(state, recoveries[-1], max_key_loss)
 
 
 def deciding_recovery(state: Fingerprint, backup_id: str) -> RecoveryRecord:
-    """Return the first recovery in `state` that considered the given backup, or the last recovery if none did.
+    """Return the first recovery in `state` that considered the given backup as a source, or the last recovery if none
+    did.
 
-    A host may act on that recovery only if it backed up the cluster before the recovery. Using the first recovery
-    excludes a spare machine that has been recovered twice. Such a machine has backups from before its second recovery,
-    but is not the production cluster.
+    A host may act on the returned recovery only if it was backing up the cluster before that recovery. This rule must
+    exclude spare machines, which are not the production cluster. A spare machine that has been recovered twice does
+    have backups from before its second recovery, so the first recovery is the one that counts.
     """
     return next((recovery for recovery in state.recoveries if recovery.covers(backup_id)), state.recoveries[-1])
 
 
 def is_released_by_recovery(state: Fingerprint, backup_id: str, max_key_loss: float, *, is_new_host: bool) -> bool:
-    """Check whether a recovery allows an uncompared backup to expire. The recovery must have preserved or explicitly
-    discarded the backup's data, and etcd must still contain the recovered data.
+    """Check whether a recovery allows a backup to expire even though it was never compared with a later backup. Two
+    conditions must be met:
 
-    If `is_new_host` is set, this host took no backups before the recovery, and a decision to discard the data does not
-    count. The host may be a spare machine, and production may still have that data.
+    * The recovery either preserved the backup's data or explicitly discarded it.
+    * etcd still contains the recovered data.
+
+    `is_new_host` means that this host took no backups before the recovery. Such a host may be a spare machine, while
+    production still has the backup's data. Its decision to discard the data therefore does not count.
     """
     is_decided = any(
         backup_id in recovery.continued or (not is_new_host and backup_id in recovery.given_up)
@@ -158,11 +173,13 @@ def is_released_by_recovery(state: Fingerprint, backup_id: str, max_key_loss: fl
 
 
 def ends_suspicion(state: Fingerprint, held_id: str, held: Fingerprint | None, max_key_loss: float) -> bool:
-    """Check whether a recovery resolves the hold on a backup with a suspected loss of keys.
+    """Check whether a recovery ends the retention hold that was placed on a backup because etcd may have lost keys.
 
-    The recovery must have restored the keys or rolled etcd back to before that backup. If it discarded nothing, the
-    keys are still missing and the hold remains. `held` is the backup's fingerprint, if this host has it. It is needed
-    because the recovery may have run on another host that cannot access this repository.
+    The hold ends if the recovery restored the keys or rolled etcd back to before that backup. If the recovery did not
+    discard any data, the keys are still missing and the hold remains.
+
+    `held` is this host's summary (fingerprint) of the backup's data, if it has one. The summary is needed because the
+    recovery may have run on another host that cannot access this repository.
     """
     if is_released_by_recovery(state, held_id, max_key_loss, is_new_host=False):
         return True
@@ -172,8 +189,8 @@ def ends_suspicion(state: Fingerprint, held_id: str, held: Fingerprint | None, m
 
 
 def has_data_of(state: Fingerprint, recovery: RecoveryRecord, max_key_loss: float) -> bool:
-    """Check whether etcd still contains the data restored by `recovery`, meaning that it has not lost more keys than
-    `max_key_loss` allows.
+    """Check whether etcd still contains the data that `recovery` restored. The data counts as present unless the number
+    of keys has since dropped by more than the fraction `max_key_loss`.
     """
     if state.keys is None:
         return True

@@ -1,8 +1,8 @@
-"""Finds gaps in the chain of comparisons between a cluster's backups. A comparison counts regardless of which host made
-it.
+"""Finds periods in which etcd could have lost data unnoticed, because a backup was never compared with a later one.
+Comparisons made by any host count.
 
-Hosts take turns, so it is normal for each host's latest backup not to have been compared yet. There is a gap only if no
-comparison spans the period after a backup. This module does no I/O.
+Hosts take turns to back up a cluster, so it is normal that each host's latest backup has not been compared yet. A gap
+is reported only if no comparison covers the period after a backup. This module does no I/O.
 """
 
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -25,13 +25,13 @@ def before_gaps(
     is_successor: Callable[[StoredBackup, StoredBackup], bool],
     time_of_deleted: Callable[[str, StoredBackup], datetime | None],
 ) -> list[StoredBackup]:
-    """Return the `uncompared` backups that are followed by a gap in the chain of comparisons, where data loss could go
-    undetected.
+    """Return the backups after which a data loss could have gone undetected. Each backup is normally compared with an
+    earlier one, which forms a chain. The result contains the `uncompared` backups that are followed by a gap in that
+    chain. Imported backups and backups from older releases are not part of any chain.
 
-    `is_successor(later, last)` returns whether the host that took `later` has replaced the host that took `last`. Any
-    other host may only be filling in temporarily. `time_of_deleted(id, last)` returns the time of a backup that a
-    comparison refers to but that is not in `backups`. Imported backups and backups from older releases are not part of
-    any chain.
+    * `is_successor(later, last)` returns whether the host that took `later` has replaced the host that took `last`. Any
+      other host may only be filling in temporarily.
+    * `time_of_deleted(id, last)` returns the time of a backup that a comparison refers to but that is not in `backups`.
     """
     times = {backup.id: backup.time for backup in backups}
 
@@ -47,7 +47,8 @@ def before_gaps(
             return False
         older_series = {_series(backup) for backup in backups if backup.time <= last.time} - {None}
         new = (backup for backup in later if _series(backup) not in older_series)
-        # A rolled-back host left the comparison to the host that took `last`, but that host has since missed its turn.
+        # A host whose state was rolled back relies on the host that took `last` to do the comparison. If the
+        # rolled-back host's backup has since been used as a baseline, the other host has missed its turn.
         reverted = {backup.id for backup in later if _outcome(backup) is ComparisonResult.REVERTED}
         is_overdue = any(backup.comparison and backup.comparison.other in reverted for backup in later)
         return is_overdue or any(is_successor(backup, last) for backup in new)
@@ -64,8 +65,8 @@ class Measures(NamedTuple):
 
 
 class SignOfLoss(NamedTuple):
-    """An indication of data loss. `time` is the time of the backup that revealed it. If keys were lost, `counts` holds
-    the key counts before and after.
+    """A sign that etcd has lost data. `time` is when the backup that revealed the loss was taken. If keys were lost,
+    `counts` contains the number of keys before and after the loss.
     """
 
     time: datetime
@@ -75,8 +76,9 @@ class SignOfLoss(NamedTuple):
 def sign_of_loss(
     last: StoredBackup, backups: Sequence[StoredBackup], measures: Mapping[str, Measures], max_key_loss: float
 ) -> SignOfLoss | None:
-    """Return the first indication that etcd lost data in the uncompared period after `last`, if any. Replacing a host
-    is not in itself an indication.
+    """Return the first sign that etcd lost data after the backup `last`, during the period in which backups were not
+    compared with each other. Return None if there is no such sign. The replacement of a host is not in itself a sign of
+    data loss.
     """
     later = sorted((one for one in backups if one.time > last.time and _is_made_by_host(one)), key=lambda one: one.time)
     unlinked = list(takewhile(lambda one: _outcome(one) not in _COMPARED, later)) or later[:1]
@@ -92,7 +94,9 @@ def sign_of_loss(
 
 
 def forgotten_in_a_row(backups: Sequence[StoredBackup]) -> int:
-    """Count the most recent consecutive backups that have the same signer and were each taken with a new state directory."""
+    """Count how many of the latest backups in a row were taken by a host that had lost its local state. These backups
+    have the same signer, but each was taken with a new state directory.
+    """
     newest = sorted(filter(_is_made_by_host, backups), key=lambda backup: backup.time)[::-1]
 
     def is_forgotten(backup: StoredBackup) -> bool:
@@ -108,12 +112,16 @@ def has_witness(
     members: Sequence[Member],
     is_ahead: Callable[[StoredBackup], bool] = lambda _: False,
 ) -> bool:
-    """Check whether there is a witness for `forgotten_id`, a backup that a rolled-back host no longer has a record of.
-    A witness is another host that has taken a later backup of the same history.
+    """Check whether a host that was rolled back can leave the detection of data loss to another host. `forgotten_id` is
+    a backup that the rolled-back host no longer has a record of.
 
-    The witness will compare etcd with its own backup, so rolling back one host does not raise an alert while a majority
-    is healthy. However, a witness can be any machine and may never return. Witnesses are therefore ignored if `members`
-    has no other voter, or if `is_ahead` shows that etcd is missing data from the latest witness's backup.
+    Another host qualifies as a witness if it has taken a later backup of the same etcd history. The witness will
+    compare etcd with its own backup, so rolling back one host does not raise an alert while a majority is healthy.
+
+    However, a witness can be any machine and may never run again. The result is therefore False in these cases:
+
+    * The cluster (`members`) has no other voting member.
+    * `is_ahead` shows that the latest witness's backup contains data that etcd is missing.
     """
     forgotten = next((backup for backup in backups if backup.id == forgotten_id), None)
     if forgotten is None or sum(not member.is_learner for member in members) < 2:

@@ -1,4 +1,5 @@
-"""Stores the mass deletions that a host is tracking, next to its fingerprints (docs/formats/history.md).
+"""Stores the mass deletions that a host is tracking. The files are kept next to the host's summaries of its backups
+(fingerprints; see docs/formats/history.md).
 
 Each file is named `STATE/history/<cluster>/<destination>/deletion-<backup>` and has two lines of JSON: the
 `MassDeletion` and the key hashes.
@@ -20,21 +21,25 @@ _UNREADABLE = (OSError, ValueError, TypeError)
 
 
 class DeletionFiles:
-    """The mass deletion records for one cluster and destination. A corrupt file is treated as missing, so its backup
-    stays on hold.
+    """The files in which this host tracks mass deletions of keys, for one cluster and destination. A corrupt file is
+    treated as missing, which leaves the affected backup on hold.
     """
 
     def __init__(self, directory: Path, disk: Disk) -> None:
         self._directory, self._disk = directory, disk
 
     def summary(self, backup: str) -> MassDeletion | None:
-        """Read the record of the deletion after `backup` without its key hashes. Return None if it is missing or unreadable."""
+        """Read this host's record of the mass deletion that followed `backup`, without the hashes of the deleted keys.
+        Return None if the record is missing or unreadable.
+        """
         with suppress(*_UNREADABLE), self._file(backup).open("rb") as file:
             return from_json(MassDeletion, json.loads(file.readline()), ignores_unknown=True)
         return None
 
     def read(self, backup: str) -> FollowedDeletion | None:
-        """Read the record of the deletion after `backup`, including its key hashes. Return None if it is missing or unreadable."""
+        """Read this host's record of the mass deletion that followed `backup`, including the hashes of the deleted
+        keys. Return None if the record is missing or unreadable.
+        """
         with suppress(*_UNREADABLE):
             summary, hashes = map(json.loads, self._file(backup).read_bytes().splitlines())
             deletion = from_json(MassDeletion, summary, ignores_unknown=True)
@@ -48,7 +53,7 @@ class DeletionFiles:
         rewrite(self._disk, self._file(followed.deletion.backup), lines.encode(), mode=0o600)
 
     def keep_only(self, backups: Collection[str]) -> None:
-        """Remove the deletion records of all backups that are not in `backups`."""
+        """Remove the local files that track deleted keys, except the files for the backups listed in `backups`."""
         with suppress(OSError):
             for file in set(file_status.glob(self._directory, f"{_PREFIX}*")) - set(map(self._file, backups)):
                 file.unlink()

@@ -24,8 +24,8 @@ NAMESPACES = "namespaces"
 
 
 class FollowedDeletion(NamedTuple):
-    """A mass deletion with the key hashes for each of its groups: first the deleted keys, then the keys that may still
-    be deleted.
+    """A mass deletion and the hashes of the affected keys. There is one list of hashes for each resource and namespace.
+    It contains the deleted keys first, followed by the keys that may still be deleted.
     """
 
     deletion: MassDeletion
@@ -33,11 +33,11 @@ class FollowedDeletion(NamedTuple):
 
 
 def find_deletion(backup: str, before: KeyTable, after: KeyTable, *, is_reported: bool) -> FollowedDeletion:
-    """Find the tracked keys of `backup` that are missing from the later key table `after`. Pods and Jobs are included
-    only if their namespace has also lost other objects.
+    """Find which keys have been deleted since `backup`, by comparing its tracked keys (`before`) with a later list
+    (`after`). Pods and Jobs are included only if their namespace has also lost other objects.
 
-    The deletion may still be in progress, so the remaining keys are also recorded for each namespace that accounts for
-    more than 10% of it.
+    The deletion may still be in progress. If a namespace accounts for more than 10% of the deleted keys, its remaining
+    keys are therefore recorded too.
     """
     present = set(after.hashes)
     names = {folder.namespace for folder in before.folders}
@@ -63,8 +63,8 @@ def find_deletion(backup: str, before: KeyTable, after: KeyTable, *, is_reported
 
 
 def count_missing(followed: FollowedDeletion, state: KeyTable, now: datetime) -> FollowedDeletion:
-    """Return `followed` with its counts of missing keys updated from `state`. A key that was restored and then deleted
-    again counts as missing.
+    """Recount how many keys from a mass deletion are missing from `state`, and return the updated deletion. A key that
+    was restored and then deleted again counts as missing.
     """
     present = set(state.hashes)
     groups, hashes = [], []
@@ -85,7 +85,9 @@ def _keys_of_namespace(name: str) -> list[int]:
 
 
 def _birth_of_cluster(table: KeyTable) -> list[int]:
-    """Return the create revision of the `kube-system` namespace, which changes if all keys are deleted directly in etcd."""
+    """Identify the Kubernetes cluster by returning the create revision of its `kube-system` namespace. This revision
+    changes if all keys are deleted directly in etcd, because the namespace is then recreated.
+    """
     return [
         table.create_revisions[table.hashes.index(key)]
         for key in _keys_of_namespace("kube-system")

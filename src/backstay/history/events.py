@@ -39,11 +39,11 @@ class Event:
 
     kept: dict[Finding, KeptBackup] = field(default_factory=dict)
     is_alone: bool = True
-    """Whether this is the only active event, so that `hold remove` does not need `--at` to select it."""
+    """Whether this is the only unresolved data loss event. If so, `hold remove` does not need `--at` to select it."""
 
     @property
     def finding(self) -> Finding:
-        """The finding for the backup that the operator should use.
+        """The finding that points to the best backup for the operator to restore.
 
         Repositories are preferred over plain files, and newer backups over older ones. If the latest backup run wrote
         to several destinations, the first destination is used.
@@ -66,8 +66,8 @@ class Event:
 
     @property
     def last_saved(self) -> datetime:
-        """The time of the latest restore point before the loss in any destination. For a deletion, this is the time of
-        the preceding backup.
+        """The time of the latest restore point before the data loss, across all destinations. If the loss was a
+        deletion of keys, this is the time of the preceding backup.
         """
         return max(self._saved_in(kept) for kept in self.kept.values())
 
@@ -89,8 +89,8 @@ class Event:
         return list(_main_namespaces(self.deletion)) if self.deletion and not self.is_over else []
 
     def is_news(self, now: datetime) -> bool:
-        """Check whether the event should be reported: its warning is active, or it cleared recently with some keys
-        still missing.
+        """Check whether the event should be reported. This is the case while its warning is active, and for a short
+        time afterwards if some keys are still missing.
         """
         if not self.is_over:
             return True
@@ -115,7 +115,9 @@ class Event:
         return f"between {since} and {until} UTC"
 
     def sentence(self, now: datetime, *, with_names: bool = True) -> str:
-        """Describe what happened and when or, if the warning has cleared, which keys are still missing."""
+        """Describe what happened and when. If the warning about the deletion has already cleared, describe which keys
+        are still missing instead.
+        """
         if self.is_over and self.deletion is not None:
             return _describe_rest(self.deletion, with_names=with_names)
         return f"{self.what(with_names=with_names)} {self.when(now)}"
@@ -149,8 +151,8 @@ class Event:
         )
 
     def acceptance(self) -> Command:
-        """Return the `hold remove` command that accepts the loss in all destinations. Destinations configured in
-        backstay.toml do not have to be specified.
+        """Return the `hold remove` command that acknowledges the data loss in all destinations. The command does not
+        need to list destinations that are configured in backstay.toml.
         """
         is_configured = len(self.places) > 1 or (self.backup.is_plain and "/" not in self.places[0])
         place = fragment("") if is_configured else fragment(" {}", self.places[0])
@@ -173,7 +175,8 @@ class Event:
         source = state = fragment("{}", kept.source)
         if not kept.is_plain:
             source = fragment("{}{}", self.finding.subject, self._cluster_option)
-            # If the backups are at most a second apart, the timestamp could also match the next backup.
+            # Select the backup by its timestamp only if the next backup is more than a second later. Otherwise, the
+            # timestamp could match both.
             if kept.until - kept.since > timedelta(seconds=1):
                 state = fragment("{} --at {}", source, self.name)
         at = fragment("")
@@ -220,7 +223,7 @@ def find_events(findings: Iterable[Finding]) -> list[Event]:
 
 
 def one_per_event(findings: Sequence[Finding]) -> list[Finding | Event]:
-    """Return `findings` in order, with the findings that belong to each data loss event replaced by the event."""
+    """Return `findings` in their original order, but replace all findings about the same data loss with a single `Event`."""
     events = {finding: event for event in find_events(findings) for finding in event.kept}
     return [events.get(one, one) for one in findings if one not in events or events[one].finding == one]
 
@@ -231,9 +234,10 @@ def joined(findings: Sequence[Finding], now: datetime) -> list[Finding]:
 
 
 def _belongs_to(event: Event, finding: Finding, kept: KeptBackup) -> bool:
-    """Check whether a finding describes the same data loss as `event`, based on how much their time intervals overlap.
+    """Check whether a finding describes the same data loss as `event`.
 
-    A destination that was unavailable reports a longer interval. The intervals of two consecutive losses overlap only
+    Each has a time interval in which the loss occurred. The intervals need not be equal, because a destination that was
+    unavailable reports a longer one, so their overlap is measured instead. Two consecutive losses overlap only briefly,
     for the time it takes to store one backup.
     """
     other = event.backup
@@ -275,10 +279,11 @@ def _describe_rest(deletion: MassDeletion, *, with_names: bool) -> str:
 
 
 def _main_namespaces(deletion: MassDeletion) -> Counter[str]:
-    """Return the number of deleted keys in each of the namespaces that account for most of the deletion.
+    """Return the namespaces that account for most of a mass deletion, with the number of deleted keys in each.
 
-    These are the deleted namespaces if they contained more than half of the deleted keys. Otherwise, the result is the
-    single namespace that contained more than half, or is empty if there is none.
+    If more than half of the deleted keys were in namespaces that were themselves deleted, return those namespaces.
+    Otherwise, return the one namespace that contained more than half of the keys. If there is none, the result is
+    empty.
     """
     counts: Counter[str] = Counter()
     for group in (group for group in deletion.groups if group.namespace and deletion.has_objects):

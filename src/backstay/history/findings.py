@@ -11,16 +11,18 @@ from backstay.history.proof import StoredBackup
 lazy from backstay.history.holds import KeptBackup, LossFinding
 
 _MOST_FIRST_BACKUPS = 3
-"""The number of consecutive backups without a baseline to tolerate. A CronJob's pods share a signing key, and each of
-the usual three nodes starts with an empty state directory.
+"""How many backups in a row may be taken without a previous backup to compare against before this is reported.
+
+Three are normal for a CronJob. Its pods share a signing key and so look like one host, but each of the usual three
+nodes starts with an empty state directory.
 """
 
 
 class Gap(NamedTuple):
-    """A gap in the chain of backup comparisons.
+    """A place in a sequence of backups where the later backups were not checked for data loss against an earlier one.
 
-    `last` is the backup before the gap, `source` identifies it for `--from`, and `release` is the instruction for
-    allowing it to expire.
+    `last` is that earlier backup, and `source` is the `--from` value that selects it. `release` tells the operator how
+    to allow the backup to expire.
     """
 
     last: StoredBackup
@@ -36,7 +38,9 @@ def uncompared_findings(
     measures: Mapping[str, Measures],
     max_key_loss: float,
 ) -> Iterator[Finding]:
-    """Yield a finding for each gap in the chain of comparisons that shows signs of data loss."""
+    """Yield a finding for each backup that was never compared with a later backup, if there are signs that etcd lost
+    data after it was taken.
+    """
     for gap in gaps:
         if sign := sign_of_loss(gap.last, backups, measures, max_key_loss):
             kept = KeptBackup(
@@ -65,7 +69,9 @@ def _uncompared_finding(place: str, kept: KeptBackup, release: str) -> Finding:
 
 
 def forgetful_findings(place: str, backups: Sequence[StoredBackup]) -> tuple[Finding, ...]:
-    """Return a finding if the host that took the cluster's latest backups keeps losing its state directory between runs."""
+    """Return a finding if the backup host keeps losing its state directory between runs, so that data loss may go
+    undetected. Only the host that took the cluster's latest backups is considered.
+    """
     if (count := forgotten_in_a_row(backups)) <= _MOST_FIRST_BACKUPS:
         return ()
     evidence = (

@@ -1,7 +1,7 @@
-"""Fingerprints, which summarise etcd's data at one revision using a few numbers per record and per key.
+"""Fingerprints, which are compact summaries of etcd's data at one revision, with a few numbers per record and per key.
 
-A fingerprint contains hashes instead of keys and values, so a host can store it locally and use it to compare etcd with
-a backup that the host cannot decrypt.
+A fingerprint contains only hashes of the keys and values, so a host can keep it on its local disk. The host can then
+compare etcd with a backup even if it cannot decrypt that backup.
 """
 
 import hashlib
@@ -63,8 +63,8 @@ _NEVER_COUNTED = re.compile(
 )
 _ROLLOUTS = ("replicasets", "controllerrevisions")
 _ALSO_OF_USERS = frozenset(("clusterroles", "clusterrolebindings", "priorityclasses", "roles", "rolebindings"))
-"""Resources that both users and the control plane create. They are excluded from key counts but tracked after a
-deletion, because user-created objects are not re-created automatically.
+"""Resource types whose objects are created by both users and the control plane. They are excluded from key counts. They
+are still tracked after a deletion, because the objects that users created are not recreated automatically.
 """
 MOST_RESOURCES = 2000
 _MOST_FOLDERS = 50_000
@@ -93,14 +93,16 @@ def kind_of(key: bytes, lease: int) -> KeyKind:
 
 
 def is_counted(key: bytes, lease: int) -> bool:
-    """Check whether a key counts towards `max_key_loss`: it must be written by a user, must not expire and must not be
-    a workload.
+    """Check whether the loss of this key would count towards `max_key_loss`. Only keys written by users count,
+    excluding workloads and keys that expire.
     """
     return kind_of(key, lease) is KeyKind.USER and resource_of(key) not in _WORKLOADS
 
 
 def seek_counted(key: bytes) -> bytes:
-    """Skip past the high-churn resources whose keys never count towards `max_key_loss`. For use as `Selection.seek`."""
+    """Return the next key to read, skipping high-churn resources. Their keys never count towards the mass deletion
+    threshold (`max_key_loss`). For use as `Selection.seek`.
+    """
     while found := _NEVER_COUNTED.match(key):
         key = after_prefix(found[0])
     return key
@@ -160,13 +162,14 @@ class KeyTable:
     unmanaged: list[int] = field(default_factory=list)
     """The indexes of user workloads, such as a bare pod or Job, that no known controller would re-create."""
     of_pods: dict[str, list[int]] | None = None
-    """The indexes of the objects owned by pods, per resource. None if the values were not read.
+    """The indexes of the objects that are owned by pods, grouped by resource, or None if the values were not read.
 
-    `resources` still includes these objects, because its total is compared with counts stored by older releases.
+    These objects are also counted in `resources`, so that its total remains comparable with the counts stored by older
+    backstay releases.
     """
     is_sorted: bool = True
-    """Whether the keys are sorted. `fingerprint_after` appends changed keys at the end, so its table is unsorted and is
-    never stored.
+    """Whether the keys are sorted. A table built by `fingerprint_after` is unsorted, because changed keys are appended
+    at the end. Such a table is never stored.
     """
 
     @classmethod
@@ -212,10 +215,10 @@ class KeyTable:
         return table
 
     def followed_keys(self, *, with_rollouts: bool = False) -> Iterator[tuple[int, Folder]]:
-        """Yield the hash and group of each key that has to be restored after a deletion. Without `folders`, that is
-        every non-expiring user key.
+        """Yield the keys that would have to be restored after a deletion, each as its hash and its group (resource and
+        namespace). If the table has no groups (`folders`), these are all user keys that do not expire.
 
-        `with_rollouts` also includes ReplicaSets and ControllerRevisions, which a restore re-creates too.
+        Set `with_rollouts` to include ReplicaSets and ControllerRevisions, which a restore also recreates.
         """
         folders = self.folders or (Folder(start=0, resource="", namespace=""),)
         ends = [*(folder.start for folder in folders[1:]), len(self.hashes)]
@@ -274,7 +277,7 @@ class Fingerprint:
 
     @property
     def counted_keys(self) -> int | None:
-        """The number of keys that count towards `max_key_loss`, or None if unknown."""
+        """The number of etcd keys that the mass deletion check (`max_key_loss`) takes into account, or None if unknown."""
         return None if self.keys is None or self.keys.resources is None else sum(self.keys.resources.values())
 
     @property
@@ -290,7 +293,9 @@ class Fingerprint:
         return self.records.mains[-1 - self.records.keys[::-1].index(BUMP_KEY)]
 
     def recoveries_since(self, earlier: Fingerprint) -> list[RecoveryRecord]:
-        """Return the recoveries recorded in this fingerprint but not in `earlier`."""
+        """Return the recoveries that etcd's data has been through since the state `earlier`, that is, the ones recorded
+        here but not there.
+        """
         known = {recovery.member for recovery in earlier.recoveries}
         return [recovery for recovery in self.recoveries if recovery.member not in known]
 
@@ -329,8 +334,10 @@ def keys_of_pods(source: Source, revision: Revision = NEWEST) -> set[bytes]:
 
 
 def before_unused_bump(state: Fingerprint, store: OpenedStore) -> Fingerprint:
-    """Return the fingerprint as it was before another tool bumped the revision, provided that nothing has been written
-    since the bump. In all other cases, return `state` unchanged.
+    """Discount a revision bump made by another tool, if nothing has been written since the bump.
+
+    In that case, return the fingerprint (the revisions and hashes of the data) as it was before the bump. Otherwise,
+    return `state` unchanged.
     """
     if state.raised_to != state.revision or any(own.raised_to == state.revision for own in state.recoveries):
         return state

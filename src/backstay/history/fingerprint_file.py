@@ -43,8 +43,8 @@ def encode_fingerprint(state: Fingerprint, **fields: object) -> Iterator[bytes]:
 
 
 def read_header(file: BinaryIO) -> tuple[dict[str, Any], Fingerprint]:
-    """Read the header of a fingerprint file. Return its fields and the fingerprint without records and keys. Raises
-    `ValueError` if it is corrupt.
+    """Read only the header of a fingerprint file. Return the header fields and a partial fingerprint, without the
+    hashes of records and keys. Raises `ValueError` if the header is corrupt.
     """
     with decoding_json():
         header: dict[str, Any] = json.loads(file.readline(_LONGEST_HEADER))

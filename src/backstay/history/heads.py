@@ -1,7 +1,8 @@
-"""Finds the recovery candidates that no other candidate contains, like the heads of a git commit graph.
+"""Finds the best sources for a recovery by discarding every candidate whose data is contained in another candidate.
+Those that remain are called heads, as in a git commit graph.
 
-A single head is the correct choice. If there are several, each contains data that the others are missing, and the
-operator must choose. This module does no I/O.
+If only one remains, it is the correct choice. If several remain, each contains data that the others are missing, and
+the operator must choose. This module does no I/O.
 """
 
 import math
@@ -20,23 +21,25 @@ class KnownState:
 
     fingerprint: Fingerprint
     base: Fingerprint | None = None
-    """The backup on which this data is based, if it was rebuilt from a WAL or change archive. This establishes ancestry
-    even without a shared write.
+    """The backup from which this data was rebuilt by applying a WAL or change archive, if any. It shows that the data
+    descends from that backup even if the two have no write in common.
     """
     is_backup: bool = False
-    """Whether the data is a backup. If so, any loss of keys between it and the next backup would have triggered a
-    retention hold.
+    """Whether the data is a backup. If so, a loss of keys between this backup and the next would have been detected,
+    and this backup would have been placed on a retention hold.
     """
     compared_since: int | None = None
-    """The revision from which this host has compared each of its backups with the next. Set only for a backup taken by
-    this host.
+    """The revision since which this host has checked for data loss by comparing each of its backups with the next one.
+    Set only for a backup taken by this host.
     """
     is_before_loss: bool = False
-    """Whether this data precedes a history break or mass deletion that has not been resolved."""
+    """Whether this data is from before an unresolved data loss, that is, a history break or a mass deletion."""
     is_partial: bool = False
     """Whether records may be missing, as in a salvaged database. If so, a missing key was not necessarily deleted."""
     is_doubtful: bool = False
-    """Whether the data may come from a clone of the cluster. If so, it never supersedes another candidate."""
+    """Whether the data may come from a clone of the cluster. If so, it is never treated as a newer version of another
+    candidate's data.
+    """
 
     @cached_property
     def _relations(self) -> dict[KnownState, Relation]:
@@ -66,11 +69,12 @@ class KnownState:
 
 
 def find_heads(states: Sequence[KnownState], max_key_loss: float) -> list[KnownState]:
-    """Return the recovery candidates that no other candidate supersedes, highest revision first. If candidates are
-    equal, the first one in `states` is kept.
+    """Return the heads: the recovery candidates that no other candidate supersedes, highest revision first. Of several
+    equal candidates, the first one in `states` is kept.
 
-    A candidate that precedes an unresolved loss must be superseded directly by a head. Otherwise, its successor is also
-    returned, and so is the candidate itself if the successor is missing any of its keys.
+    A series of small deletions must not hide a large loss. A candidate from before an unresolved data loss is therefore
+    dropped only if a head supersedes it directly. Otherwise, the candidate that does supersede it is also returned. If
+    that candidate is missing any of the older one's keys, both are returned.
     """
     ordered = sorted(states, key=lambda state: (-state.fingerprint.revision, state.is_doubtful, state.is_partial))
     heads: list[KnownState] = []
@@ -80,7 +84,8 @@ def find_heads(states: Sequence[KnownState], max_key_loss: float) -> list[KnownS
         if furthest is None:
             heads.append(state)
         elif state.is_before_loss and not any(head.replaces(state, max_key_loss) for head in heads):
-            # A series of small deletions must not hide the overall loss.
+            # Each successor may have lost only a few keys while the total loss is large, so keep the successor as a
+            # candidate too.
             heads.append(furthest)
             if missing_keys(furthest.fingerprint, state.fingerprint):
                 heads.append(state)
@@ -88,18 +93,23 @@ def find_heads(states: Sequence[KnownState], max_key_loss: float) -> list[KnownS
 
 
 def without_suspicions(heads: Sequence[KnownState]) -> list[KnownState]:
-    """Return only the first head if it descends from all the others and is not partial, empty or possibly from a clone.
-    Otherwise, return all `heads`.
+    """Drop the recovery candidates that are listed only because data loss is suspected.
 
-    In the first case, the others are heads only because many keys were deleted after them. That is only a suspected
-    loss, and must not block a recovery that discards no writes.
+    `heads` are the candidates whose data no other candidate contains. An older candidate can be among them only because
+    many keys were deleted after it. That is just a suspected loss, and must not block a recovery that discards no
+    writes.
+
+    The first candidate is therefore returned alone if it descends from all the others. If it does not, or if it is
+    partial, empty or possibly from a clone, all candidates are returned.
     """
     is_newest = bool(heads) and not (heads[0].is_partial or heads[0].is_doubtful or heads[0].fingerprint.is_empty)
     return list(heads[:1] if is_newest and contained_in(heads[0], heads) >= set(heads) else heads)
 
 
 def contained_in(head: KnownState, states: Sequence[KnownState]) -> set[KnownState]:
-    """Return `head` and its direct and indirect ancestors among `states`."""
+    """Return `head` and all entries of `states` that are earlier states of the same history. An entry is included if
+    `head` contains it, either directly or through another included entry.
+    """
     contained = [head]
     for state in sorted(states, key=lambda state: -state.fingerprint.revision):
         if state is not head and any(later.relation_to(state).contains for later in contained):

@@ -1,7 +1,8 @@
-"""Reports backups that are on hold after a history break, and decides when deleted keys count as restored.
+"""Reports backups that are protected from deletion (on hold) because etcd may have lost data, and decides when deleted
+keys are considered restored.
 
-Repositories and plain-file destinations differ only in how they store a hold: see `repository_holds` and
-`backups.plain.holds`.
+The logic is the same for repositories and plain-file destinations. They differ only in how they store a hold: see
+`repository_holds` and `backups.plain.holds`.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -24,8 +25,8 @@ class LastState(NamedTuple):
     at: str
     is_plain: bool
     is_found_by_name: bool
-    """Whether `kube restore` can find this restore point without `--at`, as it can for a single namespace that is still
-    deleted.
+    """Whether `kube restore` finds this restore point automatically, without `--at`. It does if a single namespace was
+    deleted and has not been recreated.
     """
     time: datetime | None = None
     """The time at which the deletion started, if it can be determined from etcd's history."""
@@ -33,7 +34,9 @@ class LastState(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KeptBackup:
-    """The last backup in one destination before a data loss. It was taken at `since`, and the loss was detected at `until`."""
+    """The last backup that one destination received before etcd lost data. `since` is the time of the backup, and
+    `until` is the time at which the loss was detected.
+    """
 
     name: str
     source: str
@@ -41,7 +44,9 @@ class KeptBackup:
     since: datetime
     until: datetime
     kind: BreakKind | None = None
-    """The kind of history break. None if the backup was never compared, in which case it is retained without a hold."""
+    """The kind of data loss that was detected (the history break). None if the backup was never checked against a later
+    one. Such a backup is kept even though it has no retention hold.
+    """
     hold: str = ""
     """The ID of the backup's retention hold, if it is in a repository."""
     is_plain: bool = False
@@ -53,8 +58,8 @@ class KeptBackup:
     last_state: LastState | None = None
     """A restore point that is newer than this backup, if this host knows of one."""
     saved_until: datetime | None = None
-    """The time of the latest data that this destination saved before etcd diverged, in either a later backup or the
-    change archive. Set only if etcd has diverged from this backup's history.
+    """The time of the newest data that this destination saved before etcd's history diverged. That data is in a later
+    backup or in the change archive. The field is set only if etcd has diverged from this backup's history.
     """
 
     @property
@@ -64,7 +69,9 @@ class KeptBackup:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LossFinding(Finding):
-    """A data loss finding for one destination. `history.events` merges the findings from all destinations into one message."""
+    """A finding that etcd has lost data, as seen from one backup destination. `history.events` merges the findings from
+    all destinations into one message.
+    """
 
     kept: KeptBackup | None = None
 
@@ -137,19 +144,23 @@ def hold_finding(place: str, hold: OpenHold) -> LossFinding:
 
 
 def warnings_among(findings: Iterable[Finding]) -> list[Finding]:
-    """Return the findings that are warnings or errors, which excludes deletions whose warning has cleared."""
+    """Return the findings that are warnings or errors. A deletion whose warning has cleared is only a note, so it is excluded."""
     return [finding for finding in findings if finding.severity > Severity.NOTE]
 
 
 class KeysBack(NamedTuple):
-    """The held backups whose deleted keys have been restored, for one mass deletion. The `deletions` module defines
-    when keys count as restored.
+    """The progress of restoring the keys lost in one mass deletion. It lists the backups on hold whose deleted keys
+    exist in etcd again. The `deletions` module defines when keys count as restored.
     """
 
     mostly: Sequence[str]
-    """The backups with most of their deleted keys restored. Any one of them clears the warning."""
+    """The backups for which most of the deleted keys have been restored. One such backup is enough to clear the mass
+    deletion warning.
+    """
     wholly: Sequence[str]
-    """The backups with all of their deleted keys restored. They stay on hold for a further `KEPT_AFTER_RESTORE`."""
+    """The held backups whose deleted keys have all been restored. These backups stay protected from deletion for a
+    further period (`KEPT_AFTER_RESTORE`).
+    """
 
 
 class DeletionHolds(Protocol):
@@ -159,12 +170,12 @@ class DeletionHolds(Protocol):
         """Return the backups on hold for each unresolved deletion, keyed by an identifier for the deletion."""
 
     def record(self, deletion: str, back: KeysBack, new: LastBackup) -> None:
-        """Record which deleted keys the `new` backup contains again, so that all hosts can see the result."""
+        """Record which of the deleted keys have reappeared in the `new` backup, so that all hosts can see the result."""
 
 
 def settle_deletions(holds: DeletionHolds, host: LastBackups, new: LastBackup, max_key_loss: float) -> None:
-    """Check the `new` backup against each unresolved deletion to see which keys have been restored. Storage and write
-    errors are propagated.
+    """Find out which deleted keys have been restored, by looking for them in the `new` backup. This is done for each
+    mass deletion that is still unresolved. Storage and write errors are propagated.
     """
     held = holds.held_backups()
     host.deletions.keep_only([backup for backups in held.values() for backup in backups])

@@ -16,7 +16,9 @@ lazy from backstay.history.relation import missing_keys
 _NAMED_RESOURCES = 3
 _MOST_COUNTS = 500
 _SMALL_CHANGE = 0.02
-"""The relative change below which a new key count is not stored, so that the stored counts can span months."""
+"""The minimum relative change in the number of keys for a new count to be stored. Skipping smaller changes lets the
+stored counts cover months.
+"""
 
 
 class KeyCount(NamedTuple):
@@ -35,9 +37,10 @@ def has_lost_keys(
 ) -> bool:
     """Check whether the key count dropped by more than `max_key_loss` between `earlier` and `state`.
 
-    `between` contains the counts of the intervening backups from any host or repository, and is read only if the count
-    has dropped. If no single step exceeds the threshold, the cluster shrank gradually while this host or repository was
-    unavailable, and the result is False.
+    A gradual decrease does not count, because the cluster may have shrunk slowly while this host or repository was
+    unavailable. To detect this, `between` provides the key counts of the intervening backups from any host or
+    repository. The result is False if no single step from one count to the next exceeds the threshold. `between` is
+    read only if the count has dropped.
     """
     if (counts := _comparable_counts(state, earlier)) is None or not has_fallen(*counts, max_key_loss):
         return False
@@ -48,10 +51,10 @@ def has_lost_keys(
 
 
 def has_keys_back(state: Fingerprint, earlier: Fingerprint, max_key_loss: float) -> bool:
-    """Check whether `state` contains the same keys as `earlier`, apart from workloads and the fraction that
-    `max_key_loss` allows.
+    """Check whether lost keys have been restored, that is, whether `state` again contains the keys in `earlier`.
+    Workload keys are ignored, and up to the fraction `max_key_loss` of the other keys may still be missing.
 
-    This compares key names rather than counts, so that unrelated new keys cannot clear a reported loss.
+    Key names are compared rather than counts, so that unrelated new keys cannot clear a reported loss.
     """
     if (missing := missing_keys(state, earlier)) is None or has_lost_keys(state, earlier, max_key_loss):
         return False
@@ -90,9 +93,11 @@ def has_fallen(before: int, after: int, max_key_loss: float) -> bool:
 
 
 def _comparable_counts(state: Fingerprint, earlier: Fingerprint) -> tuple[int, int] | None:
-    """Return the key counts of `earlier` and `state`, or None if either is unknown.
+    """Return the number of keys in the earlier and the current data, in that order, or None if either number is
+    unknown.
 
-    Both must be counted by the same method, or the first backup after an upgrade would appear to have lost keys.
+    Older backstay releases counted keys differently. Both numbers must come from the same method, or the first backup
+    after an upgrade would appear to have lost keys.
     """
     if state.keys is None:
         return None
@@ -106,10 +111,11 @@ def _comparable_counts(state: Fingerprint, earlier: Fingerprint) -> tuple[int, i
 
 
 def _comparable_resources(*tables: KeyTable) -> list[dict[str, int]]:
-    """Return each table's key counts per resource, excluding objects owned by pods.
+    """Return each table's key counts per resource, in a form that can be compared across the tables.
 
-    Tables from 0.8.0 or earlier do not record ownership. If there is such a table, all counts include pod-owned
-    objects, except for custom resources known to consist only of pod-owned objects.
+    Objects owned by pods are normally excluded. Tables written by 0.8.0 or earlier do not record ownership, so if one
+    of them is present, pod-owned objects are counted in every table. Custom resources that are known to consist only of
+    pod-owned objects are still excluded.
     """
     counts = [table.resources_without_pods() for table in tables]
     if all(table.of_pods is not None for table in tables):

@@ -1,11 +1,13 @@
-"""This host's local record of its last backups: their fingerprints and the cluster's members (docs/formats/history.md).
+"""This host's local record of its last backups (docs/formats/history.md). Each file contains the cluster's members and
+the backup's fingerprint: the revisions and hashes that are compared to detect data loss.
 
     STATE/history/<cluster>/<destination>/<number>
     STATE/history/<cluster>/<destination>/pending      the backup being stored; identifies an interrupted run
 
-The highest-numbered file is for the latest backup. The others are for backups that no later backup continues, and for
-the regular backup that precedes an extra backup. The files can be read without a decryption key or access to backup
-storage, and they survive the loss of etcd's disk.
+The highest-numbered file describes the latest backup. An older file is kept if no later backup continues its revision
+history, or if it describes the regular backup before an extra (unscheduled) backup.
+
+The files can be read without a decryption key or access to backup storage, and they survive the loss of etcd's disk.
 """
 
 import contextlib
@@ -57,43 +59,47 @@ class LastBackup:
     """The time at which the backup completed."""
     members: tuple[Member, ...]
     state: Fingerprint
-    """The backup's fingerprint. If it was loaded from `path`, it excludes the records and keys; call `fingerprint` to
-    read them.
+    """The backup's fingerprint: its revisions and the hashes of its records and keys. If it was loaded from `path`, the
+    records and keys are omitted. Call `fingerprint` to read them.
     """
     path: Path | None = None
     compared_since: int | None = None
-    """The revision of this host's first backup in this destination. Keys lost before that revision did not trigger a
-    retention hold.
+    """The revision of this host's first backup in this destination. If keys were lost before that revision, no backup
+    was put on hold (protected from deletion) as a result.
     """
     cluster_id: str = ""
     """The etcd cluster ID in hex, or empty if unknown."""
     series: str = ""
     number: int = 0
-    """The backup's series and its position in it (see `Comparison`). Both are unset if an older release or another host
-    took the backup.
+    """The backup's series and its position in that series. A series consists of the backups taken with the same state
+    directory (see `Comparison`). Both fields are unset if an older release or another host took the backup.
     """
     endpoint: str = ""
     """The client URL from which the backup was taken, or empty if unknown. It distinguishes etcd instances that are
     otherwise identical.
     """
     key_counts: tuple[KeyCount, ...] = ()
-    """The key counts of this backup and earlier backups in the same destination. If another destination was unavailable
-    for a while, its data loss check uses these counts for the period that it missed.
+    """The number of keys in this backup and in earlier backups at the same destination. Another destination that was
+    unavailable for a while has no counts for that period, so its data loss check uses these instead.
     """
     is_extra: bool = False
-    """Whether this is an extra (unscheduled) backup that found no history break. If so, the host also keeps its record
-    of the preceding regular backup.
+    """Whether this is an extra (unscheduled) backup that found no evidence of data loss. The host's record of such a
+    backup does not replace its record of the preceding regular backup; both are kept.
     """
 
     def recorded_keys(self, *, is_break: bool) -> int | None:
-        """Return the key count to publish for other hosts. It is omitted for an extra backup without a history break,
-        because it could make a mass deletion look gradual.
+        """Return the number of etcd keys to publish for other hosts, or None to publish no count.
+
+        The count of an extra (unscheduled) backup is published only if that backup detected data loss (`is_break`).
+        Otherwise, the additional count could make a mass deletion look like a gradual decline.
         """
         return None if self.is_extra and not is_break else self.state.counted_keys
 
     @property
     def next_series(self) -> str:
-        """The series ID for the next backup. It is deterministic so that a host rolled back to this backup derives the same ID."""
+        """The series ID for the next backup. A series consists of the backups taken with the same state directory. The
+        ID is deterministic, so a host whose state is rolled back to this backup derives the same ID again.
+        """
         return self.series or series_of(self.id)
 
     @property
@@ -126,8 +132,8 @@ class LastBackup:
         return any(_socket_of(endpoint) in ((host, port), (_LOOPBACK, port)) for host, port in advertised)
 
     def fingerprint(self) -> Fingerprint:
-        """Load the complete fingerprint, including records and keys. If the file is corrupt, return the fingerprint
-        without them.
+        """Load the backup's complete fingerprint, including the hashes of its records and keys. If the fingerprint file
+        is corrupt, return a fingerprint that contains only the revisions.
         """
         if self.path is None:
             return self.state
@@ -142,26 +148,33 @@ class LastBackup:
 class Memory(NamedTuple):
     """A host's local record of its backups, oldest first.
 
-    `later` is the host's latest stored backup, if it is missing from the record. If the backup run was killed,
-    `interrupted` holds its fingerprint. Otherwise the host was rolled back.
+    The host's latest stored backup can be missing from the record, in which case it is given in `later`. There are two
+    possible causes. If the backup run was killed, `interrupted` holds the backup's fingerprint. Otherwise, the host was
+    rolled back to an earlier state.
     """
 
     remembered: Sequence[LastBackup] = ()
     later: StoredBackup | None = None
     interrupted: LastBackup | None = None
     is_outdated: bool = False
-    """Whether a newer backup was taken without saving a fingerprint, for example because the disk was full. Only its
-    key count is known.
+    """Whether the host's local record of its backups is out of date. This happens if the host took a newer backup but
+    did not save its fingerprint (revisions and hashes), for example because the disk was full. Only the key count of
+    that backup is known.
     """
 
     @property
     def forgotten(self) -> StoredBackup | None:
-        """This host's stored backup that is missing from its local record, which shows that the host was rolled back."""
+        """A backup that this host stored but has no local record of, or None. Such a backup shows that the host was
+        rolled back to an earlier state.
+        """
         return self.later if self.interrupted is None else None
 
     def comparison(self, previous: str, *, is_break: bool, seed: str) -> Comparison:
-        """Build the comparison result to store in the next backup. `previous` may be empty. `seed` is used to derive
-        the ID of the host's first series.
+        """Build the data loss check result that is stored in the next backup. `previous` identifies the backup that it
+        was compared with, and may be empty.
+
+        Backups taken with the same state directory form a numbered series. The ID of this host's first series is
+        derived from `seed`.
         """
         outcome = ComparisonResult.CONTINUES if previous else ComparisonResult.NOT_COMPARED
         if is_break:
@@ -174,7 +187,9 @@ class Memory(NamedTuple):
 
 
 def last_regular(remembered: Sequence[LastBackup]) -> LastBackup:
-    """Return the last regular (scheduled or manual) backup in `remembered`, or the last backup if all are extra backups."""
+    """Return the last scheduled or manual backup in `remembered`. If the list contains only extra backups, which are
+    taken after an incident, return the last of those.
+    """
     return next((backup for backup in reversed(remembered) if not backup.is_extra), remembered[-1])
 
 
@@ -185,11 +200,12 @@ def break_after_last(
     max_key_loss: float,
     counts_since: CountsSince,
 ) -> tuple[LastBackup, Break | None]:
-    """Return the baseline backup and the history break between it and `state`, if any. `before` is the fingerprint of
-    the last backup in `remembered`.
+    """Check whether etcd has lost data since an earlier backup. Returns the backup that `state` was compared with, and
+    the evidence of loss (the history break) or None. `before` is the fingerprint of the last backup in `remembered`.
 
-    Key loss is measured from the last regular backup. An extra backup may fall in the middle of a mass deletion and
-    split it into two small ones, or it may include many temporary keys created by a pipeline.
+    Lost keys are counted from the last scheduled backup, because an extra (unscheduled) backup is a poor baseline. It
+    may have been taken in the middle of a mass deletion, which would then look like two small ones. It may also contain
+    many temporary keys created by a pipeline.
     """
     last = remembered[-1]
     regular = last_regular(remembered)
@@ -200,11 +216,11 @@ def break_after_last(
 
 
 def check_memory(remembered: Sequence[LastBackup], pending: LastBackup | None, own: Iterable[StoredBackup]) -> Memory:
-    """Compare a host's local record of its backups with `own`, the stored backups that it signed. This function does no
-    I/O.
+    """Check whether a host's local record of its backups is up to date, by comparing it with the stored backups that
+    the host signed (`own`). This function does no I/O.
 
-    Only the host's own series is considered, because the pods of a CronJob share a signing key but each node keeps a
-    separate record.
+    The signature is not enough to identify the host, because the pods of a CronJob share a signing key while each node
+    keeps a separate record. Only backups with the same series ID as the local record are therefore considered.
     """
     if remembered:
         series, highest = remembered[-1].next_series, remembered[-1].number
@@ -223,10 +239,10 @@ def check_memory(remembered: Sequence[LastBackup], pending: LastBackup | None, o
 
 class LastBackups:
     """This host's local record of one cluster's backups in one destination. `destination` is a repository ID or the
-    location of plain files.
+    location of plain snapshot files.
 
-    If the record is empty, the backup returned by `inherit` is treated as the last one, and a new series starts after
-    it.
+    If nothing has been recorded yet, the `inherit` callback supplies the backup to treat as the last one. A new series
+    of backups then starts after that backup.
     """
 
     def __init__(
@@ -252,23 +268,23 @@ class LastBackups:
         return [replace(inherited, series=series_of(f"{self._directory.name} {inherited.id}"), number=0)]
 
     def recall(self, find_own: Callable[[Sequence[LastBackup]], Iterable[StoredBackup]]) -> Memory:
-        """Load this host's record of its backups and check it against the destination. Errors from `find_own` are
-        propagated.
+        """Load this host's local record of its backups, and check it against the backups that are stored at the
+        destination.
 
-        `find_own` receives the last backup and the pending backup, if they exist, and returns the backups that this
-        host has stored since.
+        The callback `find_own` looks up the stored backups. It is given the last recorded backup and the pending
+        backup, if they exist, and returns the backups that this host has stored since. Its errors are propagated.
         """
         known = list(filter(None, (*self.read()[-1:], self._pending())))
         own = list(find_own(known)) if known else []
-        # Read the local files again, because another process on this host may have just taken one of these backups.
-        # Read the pending file first, because it is written first.
+        # Another process on this host may have just taken one of these backups, so read the local records of backups
+        # again. Start with the file for the pending backup, because that process writes it first.
         pending = self._pending()
         is_outdated = any(backup.comparison == NOT_COMPARED for backup in own)
         return check_memory(self.read(), pending, own)._replace(is_outdated=is_outdated)
 
     def counts_elsewhere(self, state: Fingerprint, since: datetime) -> Iterator[KeyCount]:
-        """Yield the key counts of this host's backups in other destinations after `since`, if `state` follows on from
-        those backups.
+        """Yield the key counts that this host recorded after `since` when backing up to other destinations. A
+        destination is used only if the etcd data described by `state` may be a continuation of its last backup.
         """
         for backups in all_last_backups(self._state_directory):
             last = backups[-1]
@@ -277,8 +293,8 @@ class LastBackups:
                 yield from (count for count in last.key_counts if count.time > since)
 
     def under_former_names(self, configured: Collection[str]) -> list[LastBackup]:
-        """Return the last backup of this etcd in this destination under each of the cluster's former names. A former
-        name is one that is no longer in `configured`.
+        """Find backups of this etcd that were stored in this destination before the cluster was renamed. Return the
+        last backup under each former name, meaning a name that is no longer in `configured`.
         """
         own, cluster = self.read()[-1:], self._directory.parent
         with contextlib.suppress(OSError):
@@ -290,11 +306,11 @@ class LastBackups:
         return []
 
     def follow_deletions(self, held: Sequence[str], new: LastBackup, max_key_loss: float) -> list[MassDeletion]:
-        """Count how many deleted keys have been restored in `new`, and return the updated deletion records. `held`
-        lists the backups on hold for one history break. Write errors are propagated.
+        """Track the recovery from a mass deletion: count how many of the deleted keys exist again in the `new` backup,
+        and return the updated deletion records. Write errors are propagated.
 
-        A host evaluates only the backups that it has a record of, because other hosts' backups may contain keys that it
-        has never seen.
+        `held` lists the backups that are on hold because of one data loss (history break). A host evaluates only those
+        that it has a record of, because other hosts' backups may contain keys that it has never seen.
         """
         assert new.state.keys is not None
         found = []
@@ -311,8 +327,8 @@ class LastBackups:
         self, name: str, state: Fingerprint, max_key_loss: float, *, is_first: bool
     ) -> FollowedDeletion | None:
         backup = next((backup for backup in self.read() if backup.name == name), None)
-        # A spare machine may have inherited another host's backup and recovered its keys, while production is still
-        # missing them.
+        # Ignore a backup inherited from another host or an older release if there has been a recovery since. This host
+        # may be a spare machine on which the deleted keys were recovered, while production is still missing them.
         if backup is None or (not backup.series and state.recoveries_since(backup.state)):
             return None
         before = backup.fingerprint()
@@ -333,8 +349,8 @@ class LastBackups:
                     file.write([piece])
 
     def add(self, backup: LastBackup, continued: LastBackup | None) -> None:
-        """Record `backup` and drop the record of `continued`, the backup that it supersedes. The record of the last
-        regular backup is kept if `backup` is an extra backup. Write errors are propagated.
+        """Remember `backup` on this host in place of `continued`, the earlier backup that it follows on from. An extra
+        (unscheduled) backup does not replace the last regular backup; both are remembered. Write errors are propagated.
         """
         counts: Sequence[KeyCount] = ()
         remembered = self.read()
@@ -372,7 +388,7 @@ class LastBackups:
                 (self._directory / _PENDING).unlink(missing_ok=True)
 
     def forget(self, backup: LastBackup) -> None:
-        """Remove the record of a backup returned by `read`, ignoring errors."""
+        """Remove a backup from this host's local list of backups, ignoring errors. `backup` must have been returned by `read`."""
         if backup.path is not None:
             with contextlib.suppress(OSError):
                 backup.path.unlink()

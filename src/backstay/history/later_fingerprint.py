@@ -1,7 +1,8 @@
-"""Derives a later fingerprint from a backup's fingerprint and the last change to each key.
+"""Computes the fingerprint (revisions and record hashes) of a restore point after a backup, without restoring it. The
+inputs are the backup's fingerprint and the last change to each key since the backup.
 
-The result matches the fingerprint of the restored data except for key order, so a recovery plan does not have to read
-the backup's records. This module does no I/O.
+Except for the order of the keys, the result is the same as the fingerprint of the restored data. A recovery can
+therefore be planned without reading the backup's records. This module does no I/O.
 """
 
 from array import array
@@ -32,11 +33,11 @@ _IndexRow = tuple[int, int, int, int]
 
 
 def fingerprint_after(backup: Fingerprint, changes: Iterable[StoredRecord], revision: int) -> Fingerprint | None:
-    """Return the fingerprint at `revision`, as if compacted there. `changes` must contain the last record of each
-    changed key, in key order.
+    """Apply `changes` to a backup's fingerprint (its revisions and record hashes). Return the fingerprint that etcd's
+    data would have at `revision` after a compaction at that revision.
 
-    Return None if the `backup` fingerprint does not have enough information. Raises `FormatError` if a record is
-    malformed.
+    `changes` must contain the last record of each changed key, in key order. Return None if the fingerprint `backup`
+    does not have enough information. Raises `FormatError` if a record is malformed.
     """
     old = backup.keys
     if backup.records is None or old is None or old.resources is None or old.of_pods is None or not old.folders:
@@ -46,9 +47,9 @@ def fingerprint_after(backup: Fingerprint, changes: Iterable[StoredRecord], revi
         changed.add(record)
     new = KeyTable.of(changed.entries, changed.managed.__contains__, changed.of_pods)
     if len(old.resources) + len(new.resources or ()) >= MOST_RESOURCES:
-        return None  # At this limit, a table may have merged the counts of several resources.
+        return None  # A table that reaches this limit may have combined several resources into one count.
     if new.count(*LASTING) and not new.folders:
-        return None  # There were too many resource and namespace groups to record.
+        return None  # The key counts per resource and namespace were not recorded, because there were too many groups.
     return replace(
         backup,
         revision=revision,
@@ -89,8 +90,10 @@ class _Changes:
 
 
 def _compacted(old: RecordIndex, changed: Container[int], later: Iterable[_IndexRow]) -> RecordIndex:
-    """Return a compacted record index: the last put of each live key in `old` that is not in `changed`, followed by the
-    `later` records.
+    """Return the record index as it would be after a compaction.
+
+    From `old`, only the last put of each key is kept, and keys that were deleted or are in `changed` are dropped. The
+    `later` records are then appended.
     """
     last = dict(zip(old.keys, range(len(old.keys)), strict=True))
     is_kept = bytearray(len(old.keys))

@@ -1,8 +1,8 @@
-"""The storage interface that `break_check` uses. There is a `Ledger` implementation for repositories and one for
-directories of plain files.
+"""The interface through which the data loss check (`break_check`) accesses stored backups. `Ledger` has one
+implementation for repositories and one for directories of plain snapshot files.
 
-A ledger answers queries from the metadata that its format records, and stores the decisions of the check. Backups are
-identified by `LastBackup.name`.
+Each implementation looks up information about the backups in the metadata that its format records, and stores the
+decisions that the check makes. Backups are identified by `LastBackup.name`.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -33,28 +33,34 @@ class Compared:
     finished: Sequence[LastBackup] = ()
     """The host's recorded backups, excluding the interrupted backup."""
     last: LastBackup | None = None
-    """The backup whose fingerprint was used as the baseline, or None if there was no baseline."""
+    """The earlier backup with which the new backup was compared, or None if there was none."""
     after_last: Break | None = None
-    """The history break found by comparing with `last`, if any."""
+    """The evidence of data loss (a history break) that was found by comparing with the baseline backup `last`, if any."""
     previous: str = ""
-    """The name of the preceding backup. This is normally `last`. If the host was rolled back, it is the later backup
-    that is missing from the host's record.
+    """The name of the backup that precedes the new one. This is normally the baseline backup, `last`. If the host
+    itself was rolled back, it has no record of a backup that it took after `last`, and this field names that backup.
     """
     broken: Break | None = None
     """The history break after the `previous` backup, if any."""
     was_empty: bool = False
-    """Whether the baseline backup contains no user keys, in which case no later change counts as a history break."""
+    """Whether the backup that the new one is compared with contains no user keys. If so, no later change counts as a
+    history break.
+    """
     has_left_history: bool = False
-    """Whether etcd has diverged from the history of the baseline backup without a recovery that explains it."""
+    """Whether etcd's revision history no longer continues from the backup used for comparison, and no recovery explains
+    the difference.
+    """
     is_overtaken: bool = False
-    """Whether this host stored a backup with newer data while the new backup was being read."""
+    """Whether this host stored another backup, with newer data, while the data for the new backup was still being read."""
     comparison: Comparison = NOT_COMPARED
-    """The comparison result to store with the backup. It has no series if the host will not record the backup locally."""
+    """The result of the data loss check, to be stored with the backup. Its `series` is empty if the host will not
+    record the backup in its local state.
+    """
 
 
 class BreakHold(NamedTuple):
-    """An active retention hold for a history break. The first item in `backups` is the last backup that the reporting
-    host took before the break.
+    """An active retention hold that protects the backups from before a data loss (history break). `backups` starts with
+    the last backup that was taken before the loss by the host that reported it.
     """
 
     id: str
@@ -64,8 +70,12 @@ class BreakHold(NamedTuple):
 
 
 class KnownBreaks(NamedTuple):
-    """The hold status of `backups`: which were ever held for a history break, which are still held, and which were
-    released individually.
+    """The backups, and which of them were protected by a retention hold because of a history break (evidence of data
+    loss).
+
+    * `ever_held`: the backups that have been on hold at any time
+    * `still_held`: the backups that are still on hold
+    * `given_up`: the backups that were individually released from their hold
     """
 
     backups: Sequence[StoredBackup] = ()
@@ -75,8 +85,10 @@ class KnownBreaks(NamedTuple):
 
 
 class LastCopy(NamedTuple):
-    """A backup that may contain the last data before a history break. `is_later` is true if it was taken after the
-    baseline backup but before etcd diverged from that history.
+    """A backup that may be the last copy of the data from before etcd lost data (a history break).
+
+    `is_later` is true if this backup is newer than the backup used as the baseline for the comparison, but was taken
+    before etcd diverged from the baseline's history.
     """
 
     name: str
@@ -84,7 +96,9 @@ class LastCopy(NamedTuple):
 
 
 class ReleaseReason(Enum):
-    """The reason why a backup may expire even though no later backup records a comparison with it."""
+    """The reason why a backup is allowed to expire as an exception. Normally, a backup can expire only after a later
+    backup has recorded a comparison with it.
+    """
 
     CONTINUED = auto()
     OVERTAKEN = auto()
@@ -92,11 +106,15 @@ class ReleaseReason(Enum):
 
 
 class Ledger(Protocol):
-    """The backups, retention holds and releases of one cluster in one destination. All methods propagate storage errors."""
+    """The backups of one cluster in one destination, with the holds that protect backups from deletion and the releases
+    that allow backups to expire. All methods propagate storage errors.
+    """
 
     holds_first: bool
-    """Whether holds are stored before the new backup. A plain-file backup's metadata refers to its holds, so they must
-    be stored first. In a repository, a hold may refer to the new backup instead.
+    """Whether retention holds must be stored before the new backup.
+
+    This is true for plain-file backups, whose metadata refers to the holds. In a repository, it is the other way round:
+    a hold may refer to the new backup.
     """
 
     # --- backups ---
@@ -105,13 +123,17 @@ class Ledger(Protocol):
         """Return the backups from all hosts, in order within each lineage."""
 
     def own_backups_since(self, known: Sequence[LastBackup]) -> Iterable[StoredBackup]:
-        """Return the backups that this host has stored since the `known` ones. Used by `LastBackups.recall`."""
+        """Return the backups that this host stored after those in `known`, which are the backups in its local state.
+        Used by `LastBackups.recall`.
+        """
 
     def backup_before(self, new: LastBackup) -> StoredBackup | None:
-        """Return the last backup before `new` that this host may have taken."""
+        """Return the most recent backup before the `new` one, considering only backups that may have been taken by this host."""
 
     def last_copies(self, found: Compared) -> Sequence[LastCopy]:
-        """Return the previous backup and any later backups that may also predate the history break, oldest first."""
+        """Return the backups that may still contain the lost data, oldest first. These are the previous backup and any
+        later ones that may also have been taken before the loss.
+        """
 
     def measures(self, backup: StoredBackup) -> Measures | None:
         """Return the metadata of `backup` that is readable without a decryption key, or None if it is corrupt."""
@@ -128,15 +150,19 @@ class Ledger(Protocol):
         """Return a backup's ID in the format that `RecoveryRecord.covers` expects, or an empty string if it is unknown."""
 
     def is_new_host(self, found: Compared, name: str) -> bool:
-        """Check whether this host only started backing up the cluster after the recovery, in which case it may be a
-        spare machine. `name` is an earlier backup of that cluster.
+        """Check whether this host did not start backing up the cluster until after the recovery. Such a host may be a
+        spare machine rather than part of production. `name` is an earlier backup of the cluster.
         """
 
     def has_revoked_host(self, recovery: RecoveryRecord) -> bool:
-        """Check whether an operator has revoked a host whose backups `recovery` considered."""
+        """Check whether any backup that was considered as a source for `recovery` came from a host whose signing key an
+        operator has since revoked.
+        """
 
     def released_by(self, recoveries: Sequence[RecoveryRecord], found: Compared) -> Sequence[str]:
-        """Return the existing backups whose holds were released by these recoveries."""
+        """Return the backups that were on hold until one of these recoveries lifted the hold. Only backups that still
+        exist are included.
+        """
 
     # --- holds and releases ---
 
@@ -147,13 +173,15 @@ class Ledger(Protocol):
         """Return the unresolved retention holds for history breaks. Holds created by an operator are not included."""
 
     def accepted(self) -> Collection[str]:
-        """Return the backups after which a data loss is already known and does not need to be reported again."""
+        """Return the backups that were followed by a data loss that is already known, so that the loss is not reported again."""
 
     def uncompared(self) -> Sequence[str]:
-        """Return the backups that cannot expire yet because they have not been compared with a later backup."""
+        """Return the backups that cannot expire yet because no later backup has been compared with them to check for data loss."""
 
     def deletion_holds(self) -> DeletionHolds:
-        """Return the active holds that are released when deleted keys are restored."""
+        """Return the active retention holds that were set after a deletion and are lifted once the deleted keys have
+        been restored.
+        """
 
     def hold(self, names: Sequence[str], broken: Break, found: Compared) -> None:
         """Place a retention hold on the backups that precede a history break."""
@@ -162,9 +190,11 @@ class Ledger(Protocol):
         """Release `hold` because `recovery` has resolved its history break."""
 
     def record_return(self, hold: BreakHold, names: Sequence[str], new: LastBackup) -> None:
-        """Record that `new` contains the data of the held backups `names`. The hold is released once this has been
-        recorded for all of its backups.
+        """Record that the data of the held backups `names` is present again in the backup `new`. Once the data of all
+        backups under `hold` has returned, the hold is released.
         """
 
     def release(self, names: Sequence[str], reason: ReleaseReason, later: LastBackup) -> None:
-        """Allow backups to expire, based on the evidence of a `later` backup. Retention holds are not affected."""
+        """Allow the backups in `names` to expire. `later` is the newer backup that shows this to be safe. Retention
+        holds are not affected.
+        """

@@ -24,10 +24,10 @@ Life = tuple[int, int]
 
 
 def revision_before_deletion(source: Source, state: Fingerprint, since: int, max_key_loss: float) -> int | None:
-    """Return the last revision before a mass deletion, searching from revision `since`. Return None if too few keys
-    were deleted.
+    """Return the last revision before a mass deletion, searching from revision `since`. The deletion may span many
+    revisions. Return None if too few keys were deleted to count as a mass deletion.
 
-    `state` is the fingerprint of `source`. The deletion may span many revisions. Read errors are propagated.
+    `state` is the fingerprint (revisions and hashes) of `source`. Read errors are propagated.
     """
     start = Revision(max(since, source.compact_revision, 1))
     if not may_have_mass_deletion(state, start, max_key_loss):
@@ -41,14 +41,15 @@ def revision_before_deletion(source: Source, state: Fingerprint, since: int, max
 
 
 def revision_before_fall(archive: RepositorySource, since: Revision, max_key_loss: float) -> int | None:
-    """Return the last revision before a mass deletion in the change archive, without using a fingerprint.
+    """Find a mass deletion in the change archive and return the last revision before it. This reads the archive itself
+    and does not need a stored summary of the data (fingerprint).
 
     Return None unless the key count dropped by more than `max_key_loss` after revision `since`.
     """
     deleted = _count_deleted(archive, since)
     if not deleted:
         return None
-    # With at least this many keys, the deletions are below the loss threshold.
+    # If there were at least this many keys, the deleted fraction is below `max_key_loss`, so counting can stop there.
     enough = int(deleted / max_key_loss) + 1
     backed_up = set(islice(_counted_keys(archive, since), enough))
     if len(backed_up) == enough:
@@ -62,10 +63,11 @@ def revision_before_fall(archive: RepositorySource, since: Revision, max_key_los
 
 
 def last_state(lives: Sequence[Life], seconds: Mapping[int, int]) -> tuple[int, int]:
-    """Return the revision before these keys were deleted, and the largest number of them that existed at once.
+    """Return the revision just before a mass deletion of these keys, and the largest number of them that existed at the
+    same time. `seconds` maps times to archived revisions.
 
-    `seconds` maps times to archived revisions. If nearly all keys were deleted in a single burst, the rest are treated
-    as routine deletions, because going back further for them would discard hours of writes.
+    If nearly all of the keys were deleted in one burst, the revision before that burst is returned. The other deletions
+    are treated as routine, because going back far enough to undo them would discard hours of writes.
     """
     revision, most = _revision_with_most(lives)
     for fall in _split_at_pauses(lives, seconds):
@@ -76,7 +78,10 @@ def last_state(lives: Sequence[Life], seconds: Mapping[int, int]) -> tuple[int, 
 
 
 def _split_at_pauses(lives: Sequence[Life], seconds: Mapping[int, int]) -> Iterator[list[Life]]:
-    """Group key lifetimes into bursts of deletions, in deletion order. A new group starts wherever `seconds` shows a pause."""
+    """Group the deleted keys into bursts of deletions, in deletion order. Each of `lives` holds the revisions at which
+    a key was written and deleted. `seconds` maps times to revisions, and a new group starts after each pause that it
+    shows.
+    """
     times = sorted(seconds, key=lambda second: (seconds[second], second))
     revisions = [seconds[second] for second in times]
     ordered = sorted(lives, key=lambda life: life[1])
@@ -91,7 +96,9 @@ def _split_at_pauses(lives: Sequence[Life], seconds: Mapping[int, int]) -> Itera
 
 
 def _revision_with_most(lives: Iterable[Life]) -> tuple[int, int]:
-    """Return the last revision at which the most keys in `lives` existed, and the number of those keys."""
+    """Find the revision at which the largest number of the keys in `lives` existed at once, and return that revision
+    and the number. If several revisions tie, the last one is used.
+    """
     changes: Counter[int] = Counter()
     for created, deleted in lives:
         changes[created] += 1
@@ -106,8 +113,8 @@ def _revision_with_most(lives: Iterable[Life]) -> tuple[int, int]:
 
 
 def may_have_mass_deletion(state: Fingerprint, since: int, max_key_loss: float) -> bool:
-    """Check whether a mass deletion may have occurred after revision `since`. Return False if the fingerprint shows too
-    few deletions.
+    """Check whether a mass deletion may have occurred after revision `since`. Return False if the summary of etcd's
+    data (`state`) shows that too few keys were deleted.
     """
     assert state.records is not None
     if since >= state.revision:
@@ -117,8 +124,8 @@ def may_have_mass_deletion(state: Fingerprint, since: int, max_key_loss: float) 
 
 
 def _count_deleted(archive: RepositorySource, start: Revision) -> int:
-    """Return an upper bound on the deletions after `start` that count towards `max_key_loss`. This is fast even with
-    the millions of records in a day's archive.
+    """Return an upper bound on the number of keys deleted after revision `start`. Only keys that count towards the
+    `max_key_loss` limit are included. This is fast even for a day's change archive with millions of records.
     """
     return sum(is_counted(key, 0) for key in archive.deleted_keys(Revision(start + 1), seek_counted))
 
@@ -140,7 +147,9 @@ def _allowed_loss(state: Fingerprint, max_key_loss: float) -> float:
 
 
 def _lives_of_deleted_keys(source: Source, start: Revision) -> list[Life]:
-    """Return the last create and delete revisions of each deleted key that counts towards `max_key_loss`."""
+    """Return, for each deleted key, the revisions at which it was last created and deleted. Only keys that count
+    towards the `max_key_loss` limit are included.
+    """
     counted = Selection(seek=seek_counted)
     of_pods = keys_of_pods(source, start)
     existing: dict[bytes, int] = {

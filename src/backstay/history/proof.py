@@ -1,12 +1,15 @@
-"""Decides which backups may expire. A backup must either have been compared with a later one without a history break,
-or be released by an operator.
+"""Decides which backups may expire. A backup may expire once a later backup has been compared with it and has shown no
+data loss, or once an operator allows it to.
 
-Each backup records which backup it was compared with (see `formats.comparison`). The rule uses only that information,
-not any host's local files, so the last backup of a host that was rolled back, reinstalled or lost is retained. The rule
-is the same for repositories and plain files.
+Each backup records which backup it was compared with (see `formats.comparison`). The decision uses only that
+information and not any host's local files. The last backup of a host that was rolled back, reinstalled or lost is
+therefore retained. The rule is the same for repositories and plain files.
 
-Older releases, imports and stateless writers do not make comparisons. So that their backups do not accumulate, they are
-treated as compared, except for the last one per signer and lineage. This module does no I/O.
+Older backstay versions, imports and hosts without local state do not make comparisons. Their backups are treated as
+compared so that they do not accumulate. The exception is the last backup for each signing key and chain of backups
+(lineage).
+
+This module does no I/O.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -27,8 +30,10 @@ class StoredBackup(NamedTuple):
 
 
 class Releases(NamedTuple):
-    """The released backups. `breaks` lists those whose hold for a history break was released, and `backups` lists those
-    released individually.
+    """The backups that have been released, meaning that they are allowed to expire.
+
+    `breaks` lists the backups that were on hold because of a data loss (a history break) until that hold was lifted.
+    `backups` lists the backups that were released individually.
     """
 
     breaks: Collection[str] = ()
@@ -36,10 +41,11 @@ class Releases(NamedTuple):
 
 
 def uncompared(backups: Sequence[StoredBackup], releases: Releases, lost: Collection[str] = ()) -> frozenset[str]:
-    """Return the IDs of the backups that must not expire because they have been neither compared nor released.
+    """Return the IDs of the backups that must not expire yet. A backup may expire once a later backup has been compared
+    with it to check for data loss, or once an operator has released it.
 
-    `backups` must list each lineage in order, including expired backups. The `lost` backups cannot be restored, so if
-    one of them would have to be retained, its predecessor is retained instead.
+    `backups` must list each chain of backups (lineage) in order, including expired backups. `lost` lists the backups
+    that cannot be restored. If one of them would have to be retained, its predecessor is retained instead.
     """
     accepted = before_breaks(backups, releases.breaks)
     settled = {*releases.breaks, *releases.backups, *_counted_as_compared(backups)}
@@ -60,11 +66,11 @@ def uncompared(backups: Sequence[StoredBackup], releases: Releases, lost: Collec
 
 
 def before_breaks(backups: Sequence[StoredBackup], held: Collection[str]) -> set[str]:
-    """Return the backups that precede the same history breaks as the `held` backups, so that the operator is not asked
-    about a break twice.
+    """Return the backups in `held` and the earlier backups that are affected by the same data loss (history break).
+    Handling them together means that the operator is asked about each loss only once.
 
-    The result contains the held backups and their predecessors in the same lineage, as far back as the chain of
-    comparisons shows no other break.
+    For each held backup, the search goes back through its lineage (chain of backups) for as long as each backup was
+    found to continue the one that it was compared with.
     """
     found = set(held)
     positions = {backup.id: position for position, backup in enumerate(backups)} if held else {}
@@ -80,9 +86,11 @@ def before_breaks(backups: Sequence[StoredBackup], held: Collection[str]) -> set
 
 
 def _counted_as_compared(backups: Sequence[StoredBackup]) -> Iterable[str]:
-    """Yield the backups taken without persistent local state, except for the last one per signer and lineage.
+    """Yield the backups that may expire although they were never compared with a later backup. These were taken by
+    hosts that keep no local state and so cannot compare backups. The last such backup for each signing key and lineage
+    (chain of backups) is not yielded.
 
-    A host's first backup is indistinguishable from these until a second backup shows that the host keeps its state
+    Any host's first backup looks like one of these, until a second backup shows that the host keeps its state
     directory.
     """
     comparisons = [(backup.signer, backup.comparison) for backup in backups if backup.comparison]

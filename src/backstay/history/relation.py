@@ -15,7 +15,7 @@ from backstay.history.fingerprint import BUMP_KEY, LASTING, Fingerprint, KeyKind
 from backstay.repository.points.source import RecordIndex
 
 _BLOCK = 1024
-"""The number of records to compare at once while two fingerprints match."""
+"""The block size, in records, for comparing the record hashes of two fingerprints. Whole blocks are compared until one differs."""
 
 
 class Relation(Enum):
@@ -26,15 +26,15 @@ class Relation(Enum):
     """This data descends from the other data."""
     BEHIND = "behind"
     DIVERGED = "diverged"
-    """The two share a common history, but neither descends from the other through writes alone."""
+    """The two data sets share a common history, but neither can be produced from the other just by applying further writes."""
     UNRELATED = "unrelated"
-    """The two contradict each other, and no record indicates a common history."""
+    """The two data sets contradict each other, and none of their records indicates a common history."""
     UNKNOWN = "unknown"
     """A common history can be neither confirmed nor ruled out."""
 
     @property
     def contains(self) -> bool:
-        """Whether the relation implies that this data includes every write in the other data."""
+        """Whether this relation means that the first data set includes every write in the second."""
         return self in (Relation.SAME, Relation.AHEAD)
 
 
@@ -57,7 +57,9 @@ def compare(state: Fingerprint, other: Fingerprint) -> Relation:
 
 
 def may_continue(state: Fingerprint, earlier: Fingerprint) -> bool:
-    """Check whether `state` could descend from `earlier`. Return False only if the evidence rules it out."""
+    """Check whether `state` could be a later state of the same etcd history as `earlier`. Return False only if the
+    evidence rules this out.
+    """
     return state.revision >= earlier.revision and compare(state, earlier) not in (Relation.DIVERGED, Relation.UNRELATED)
 
 
@@ -72,7 +74,9 @@ def missing_keys(state: Fingerprint, other: Fingerprint) -> int | None:
 
 
 def last_common_write(state: Fingerprint, other: Fingerprint) -> int:
-    """Return the highest create or mod revision on which both fingerprints agree for the same key, or 0 if none is known."""
+    """Return the revision of the last write that both versions of the data are known to share, or 0 if there is none. A
+    write is shared if both fingerprints list the same create or mod revision for the same key.
+    """
     own = state.keys
     others = other.keys
     if own is None or others is None:
@@ -94,27 +98,28 @@ def unique_keys(state: Fingerprint, others: Iterable[Fingerprint]) -> int | None
 
 
 def differing_values(state: Fingerprint, other: Fingerprint) -> int:
-    """Count the writes that have the same key and revision in both fingerprints but different content. Within a single
-    history, this indicates corruption. Return 0 if the encryption metadata differs, because re-encryption changes the
-    content.
+    """Count the writes whose content differs between two summaries of etcd's data (fingerprints), although the key and
+    revision are the same. If both summaries come from the same etcd history, such a difference indicates corruption.
+
+    Return 0 if the encryption metadata differs, because re-encryption also changes the content.
     """
     return _overlap(state, other).rewritten
 
 
 @dataclass(slots=True)
 class _Overlap:
-    """The result of comparing two fingerprints' records up to the earlier one's revision. The arrays contain indexes
-    into a `RecordIndex`.
+    """The result of comparing the records of two etcd states, up to the revision of the earlier state. The arrays
+    contain positions in a `RecordIndex`.
     """
 
     has_witness: bool = False
-    """Whether both fingerprints contain the same user write, which confirms a common history."""
+    """Whether the same write by a user appears in both versions of the data, which confirms that they have a common history."""
     rewritten: int = 0
-    """The number of records that have the same revision and key in both fingerprints, but different values. Always 0 if
-    the encryption metadata differs.
+    """The number of records that have the same revision and key in both versions of the data, but a different value.
+    This is always 0 if the two versions have different encryption metadata.
     """
     has_other_keys: bool = False
-    """Whether the two fingerprints have different keys at the same revision."""
+    """Whether the two summaries of etcd's data (fingerprints) disagree about the keys at the same revision."""
     only_earlier: array[int] = field(default_factory=lambda: array("Q"))
     only_later: array[int] = field(default_factory=lambda: array("Q"))
 
@@ -141,9 +146,10 @@ def _overlap(later: Fingerprint, earlier: Fingerprint) -> _Overlap:
 
 
 def _pairs(old: RecordIndex, new: RecordIndex, revision: int, overlap: _Overlap) -> Iterator[tuple[int, int]]:
-    """Yield the index pairs of records that have the same revision, and add unmatched records to `overlap`.
+    """Match the records of `old` and `new` by revision, and yield the two indexes of each match. Records without a
+    match are added to `overlap`.
 
-    Once a common history has been confirmed, identical blocks are skipped.
+    Once the two are known to share a history, blocks of identical records are skipped.
     """
     at_old = 0
     end = bisect_right(new.mains, revision)
@@ -166,7 +172,9 @@ def _pairs(old: RecordIndex, new: RecordIndex, revision: int, overlap: _Overlap)
 
 
 def has_revision_of(later: Fingerprint, earlier: Fingerprint) -> bool:
-    """Check whether `later` can still be read at the revision of `earlier`, which allows a complete comparison."""
+    """Check whether the two states can be compared completely. This requires that both have record indexes, and that
+    `later` has not been compacted beyond the revision of `earlier`.
+    """
     return later.records is not None and earlier.records is not None and later.compact_revision <= earlier.revision
 
 
@@ -180,20 +188,24 @@ def _may_follow(later: Fingerprint, earlier: Fingerprint, overlap: _Overlap) -> 
 
 
 def _revisions_fit(later: Fingerprint, earlier: Fingerprint) -> bool:
-    """Check whether writes and recorded recoveries account for the revisions between the two fingerprints."""
+    """Check whether the change in revision from `earlier` to `later` can be explained by ordinary writes and recorded
+    recoveries.
+    """
     if recoveries := later.recoveries_since(earlier):
         return earlier.revision <= recoveries[0].source_revision and later.raised_to <= recoveries[-1].raised_to
     if later.raised_to > earlier.revision:
         return False
     if has_revision_of(later, earlier) or later.raft_index is None or earlier.raft_index is None:
         return True
-    # Each revision requires a Raft entry. Allow one extra because etcd 3.5.0 to 3.5.2 may store an entry's index before
-    # applying it.
+    # Each new revision takes a Raft entry, so the revision cannot advance further than the Raft index. Allow a margin
+    # of one, because etcd 3.5.0 to 3.5.2 may store an entry's index before applying the entry.
     return later.revision - earlier.revision <= max(0, later.raft_index - earlier.raft_index + 1)
 
 
 def _compaction_explains(later: Fingerprint, earlier: Fingerprint, overlap: _Overlap) -> bool:
-    """Check whether compaction can account for every record that appears in only one of the two fingerprints."""
+    """Check whether compaction explains the differences between two etcd states. Every record that appears in only one
+    of the states must be one that compaction could have removed from the other.
+    """
     old, new = earlier.records, later.records
     if old is None or new is None:
         return True
@@ -216,8 +228,10 @@ def _has_write(records: RecordIndex, key: int, revision: int) -> bool:
 
 
 def _old_keys_fit(new: KeyTable, old: KeyTable, revision: int) -> bool:
-    """Check whether every key in `new` that was created at or before `revision` is also in `old`, either unchanged or
-    with a lower version.
+    """Check whether the keys in the newer table are consistent with the older table.
+
+    Every key in `new` that was created at or before `revision` must also be in `old`. It must be unchanged there, or
+    have a lower version if it was modified after `revision`.
     """
     at = 0
     positions = None if new.is_sorted and old.is_sorted else {key: at for at, key in enumerate(old.hashes)}

@@ -1,4 +1,8 @@
-"""Decides when a hold for a history break is released automatically, and when a backup that was never compared may expire."""
+"""Decides when backups that were kept as a precaution against data loss may be deleted again.
+
+There are two cases. A backup that was put on hold after a history break (evidence of data loss) may have its hold
+released automatically. A backup that was never compared with a later one may be allowed to expire.
+"""
 
 from collections.abc import Iterator
 from contextlib import suppress
@@ -13,11 +17,12 @@ from backstay.history.relation import may_continue
 
 
 def end_settled_holds(ledger: Ledger, host: LastBackups, found: Compared, max_key_loss: float) -> None:
-    """Release the holds whose data is contained in the new backup, which must already be stored. Storage and write
-    errors are propagated.
+    """Release the holds on backups whose data is also in the new backup, which must already be stored. A hold protects
+    a backup from being deleted. Storage and write errors are propagated.
 
-    A deletion does not change etcd's history, so every later backup descends from the held one. A hold for a deletion
-    is therefore kept until the deleted keys themselves are restored.
+    A hold that was placed because keys were deleted is handled differently. Deleting keys does not change etcd's
+    earlier history, so every later backup would appear to contain the held one. Such a hold is therefore kept until the
+    deleted keys themselves are restored.
     """
     holds = ledger.open_holds()
     if any(hold.kind.is_deletion for hold in holds):
@@ -25,11 +30,14 @@ def end_settled_holds(ledger: Ledger, host: LastBackups, found: Compared, max_ke
     else:
         host.deletions.keep_only(())
     if not found.comparison.series:
-        return  # This backup is not recorded locally, so it would not be put on hold if the data were lost again.
+        # Keep the holds. This host has no local record of the new backup, so that backup would not be protected if the
+        # data were lost again.
+        return
     for hold in holds:
         if hold.kind.is_deletion:
             continue
-        # etcd lost only the changes made after the backup, so containing the backup does not resolve the hold.
+        # This hold is for changes that were made after the backup and then lost. etcd having the backup's data does not
+        # mean that those changes are back, so keep the hold.
         if hold.kind is BreakKind.CHANGES_LOST:
             continue
         if names := list(_contained(hold, found, max_key_loss)):
@@ -37,8 +45,8 @@ def end_settled_holds(ledger: Ledger, host: LastBackups, found: Compared, max_ke
 
 
 def apply_recoveries(ledger: Ledger, found: Compared, max_key_loss: float) -> None:
-    """Release the holds and backups that an operator has resolved through a recovery. If an error occurs, they are left
-    in place.
+    """Release the protection from deletion on backups whose data loss an operator has dealt with by recovering the
+    cluster. If an error occurs, the backups stay protected.
     """
     if not (recoveries := found.new.state.recoveries):
         return
@@ -57,8 +65,8 @@ def release_if_continued(
     max_key_loss: float,
     reason: ReleaseReason = ReleaseReason.CONTINUED,
 ) -> None:
-    """Allow `older` to expire if its keys are known and there is no history break between it and `newer`. Storage
-    errors are propagated.
+    """Allow the backup `older` to expire if comparing it with the backup `newer` shows no evidence of data loss. If the
+    keys in `older` are unknown, nothing is changed. Storage errors are propagated.
     """
     earlier = older.fingerprint()
     if earlier.keys is not None and find_break(newer.fingerprint(), earlier, "", max_key_loss) is None:
@@ -66,8 +74,8 @@ def release_if_continued(
 
 
 def _contained(hold: BreakHold, found: Compared, max_key_loss: float) -> Iterator[str]:
-    """Yield the backups in `hold` whose data the new backup contains. Only backups that this host has a record of are
-    considered.
+    """Yield the backups on hold whose data is back in etcd, as shown by the new backup. Only backups that this host has
+    a record of are considered.
     """
     remembered = found.memory.remembered
     for position, backup in enumerate(remembered):
@@ -75,8 +83,8 @@ def _contained(hold: BreakHold, found: Compared, max_key_loss: float) -> Iterato
             continue
         held = backup.fingerprint()
         since = remembered[position + 1 :]
-        # A spare machine may have inherited another host's backup and never lost its data, while production is still
-        # missing it.
+        # Skip a backup that was inherited from another host if this host's etcd never lost its data. This host may be a
+        # spare machine, and production may still be missing that data.
         if not backup.series and all(may_continue(later.fingerprint(), held) for later in since):
             continue
         if has_returned_to(found.new.state, held, (later.fingerprint() for later in since), max_key_loss):
@@ -84,7 +92,9 @@ def _contained(hold: BreakHold, found: Compared, max_key_loss: float) -> Iterato
 
 
 def _is_decided(ledger: Ledger, hold: BreakHold, found: Compared, max_key_loss: float) -> bool:
-    """Check whether a recovery has resolved the history break for `hold`, and whether this host is allowed to release the hold."""
+    """Check whether this host can release `hold`, which protects backups after a data loss (a history break). A
+    recovery must have resolved the loss, and this host must be allowed to release the hold.
+    """
     state = found.new.state
     if not all(is_accepted(state, ledger.id_of(name), max_key_loss) for name in hold.backups):
         return False
@@ -97,10 +107,11 @@ def _is_decided(ledger: Ledger, hold: BreakHold, found: Compared, max_key_loss: 
 
 
 def _release_recovered(ledger: Ledger, found: Compared, max_key_loss: float) -> None:
-    """Release the uncompared backups whose data a recovery preserved or explicitly discarded.
+    """Allow old backups to expire after a recovery, although they were never compared with a later backup. This applies
+    to backups whose data the recovery either preserved or explicitly discarded.
 
-    This is expensive, so it normally runs only for the first backup after a recovery. It also runs for later backups if
-    the recovery discarded data and one of the earlier hosts has been revoked.
+    The check is expensive, so it normally runs only for the first backup after a recovery. It is repeated for later
+    backups if the recovery discarded data and one of the hosts from before the recovery has had its key revoked.
     """
     state = found.new.state
     recovery = state.recoveries[-1]

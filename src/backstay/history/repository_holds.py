@@ -22,21 +22,23 @@ lazy from backstay.repository.archive.timeline import Timeline
 lazy from backstay.repository.record.segments import read_recent
 
 FindDeletion = Callable[[str, str], MassDeletion | None]
-"""A callback that takes a cluster and a backup ID, and returns this host's record of the mass deletion after that backup."""
+"""A callback that looks up the mass deletion that this host recorded after a backup, if any. Its arguments are the
+cluster name and the backup ID.
+"""
 
 
 def break_findings(repository: Repository, name: str, cluster: str = "") -> list[Finding]:
-    """Return the findings for a repository's holds, excluding those that are only notes."""
+    """Return the findings about a repository's retention holds, except for purely informational ones."""
     return warnings_among(hold_findings(repository, name, cluster))
 
 
 def hold_findings(
     repository: Repository, name: str, cluster: str = "", find_deletion: FindDeletion = lambda *_: None
 ) -> list[Finding]:
-    """Return a finding for each unresolved history break in a repository. `name` is the repository as the user would
-    specify it.
+    """Return a finding for each unresolved history break (evidence that etcd lost data) in a repository. `name` is the
+    repository as the user would specify it.
 
-    A corrupt hold is also reported as a finding. Other storage errors are propagated.
+    If the file of a retention hold is corrupt, that is also reported as a finding. Other storage errors are propagated.
     """
     damage: list[errors.BackstayError] = []
     try:
@@ -101,27 +103,30 @@ def _kept(repository: Repository, hold: Hold, name: str, find_deletion: FindDele
 
 
 def _end_of_history(repository: Repository, hold: Hold, held: Manifest) -> datetime:
-    """Return the time of the latest restore point that continues the `held` backup's history. No decryption key is
-    needed. Storage errors are propagated.
+    """Return the time of the latest restore point that follows on from the backup `held` without a loss of data. No
+    decryption key is needed. Storage errors are propagated.
     """
     points = []
     for point in read_catalogue(repository).points:
         if point.lineage != held.lineage or point.time > hold.time:
             continue
         continues = point.comparison is not None and point.comparison.outcome is ComparisonResult.CONTINUES
-        # A host that does not have the change archive finds no history break after its own backup, even if later
-        # changes were lost.
+        # Do not trust a successful comparison if archived changes were lost. A host without the change archive compares
+        # etcd only with its own last backup, so it cannot detect the loss of later changes.
         is_before_loss = continues and hold.break_kind is not BreakKind.CHANGES_LOST
         if point.sequence > held.sequence and not is_before_loss:
             break
         points.append(point)
     timeline = Timeline(repository, points)
     if hold.break_kind is BreakKind.CHANGES_LOST and (abandoned := timeline.abandoned_at(held)) is not None:
-        return abandoned  # An older release continued the change archive with the new history.
+        # An older backstay version kept archiving after etcd lost data, so the end of the archive belongs to the new
+        # history. Use the end of the abandoned branch instead.
+        return abandoned
     archived = timeline.archive_end().time if points else None
     times = [held.time, *(point.time for point in points)]
-    # The clock of a rolled-back host may be behind, so ignore an archive end that is later than the hold. If changes
-    # were lost, the archive end is reliable anyway, because no later batch is added to these backups.
+    # Ignore the end time of the change archive if it is later than the hold, because the clock of a host that was
+    # rolled back may be behind. The exception is a hold for lost changes: no later batch is added to those backups, so
+    # the end time is reliable.
     if archived is not None and (archived <= hold.time or hold.break_kind is BreakKind.CHANGES_LOST):
         times.append(archived)
     return max(times)

@@ -1,5 +1,8 @@
-"""Applies the expiry rules in `proof` and the gap detection in `chain` to a repository. No decryption key is needed,
-and storage errors are propagated.
+"""Determines which of a repository's backups may expire, and finds periods in which backups were not checked for data
+loss.
+
+The rules themselves are in the `proof` and `chain` modules. No decryption key is needed, and storage errors are
+propagated.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -26,8 +29,10 @@ lazy from backstay.repository.record.segments import read_recent
 
 
 def uncompared_points(repository: Repository, catalogue: Catalogue, *, at: datetime | None = None) -> frozenset[str]:
-    """Return the IDs of the backups that cannot expire because they have not been compared or released, either now or
-    as of time `at`.
+    """Return the IDs of the backups that cannot expire yet, because they have neither been compared with a later backup
+    nor been released for expiry.
+
+    If `at` is given, return the backups to which this applied at that time.
     """
 
     def counts(time: datetime) -> bool:
@@ -43,11 +48,11 @@ def uncompared_points(repository: Repository, catalogue: Catalogue, *, at: datet
 def released_backups(
     repository: Repository, catalogue: Catalogue | None = None, *, rolled_back: Collection[str] = ()
 ) -> frozenset[str]:
-    """Return the IDs of the backups that an operator has released, or after which an operator has accepted a history
-    break.
+    """Return the IDs of the backups whose data no longer has to be reported as missing from etcd, by any host or
+    command.
 
-    No host or command needs to report that etcd is missing their data. Decisions made by the recoveries in
-    `rolled_back` are ignored.
+    A backup qualifies if an operator has allowed it to expire, or has accepted a data loss (history break) that
+    followed it. Decisions made by the recoveries in `rolled_back` are ignored.
     """
     holds = _break_holds(repository)
     in_force = [hold for hold in holds if hold.release is None or recovery_that_released(hold) in rolled_back]
@@ -62,10 +67,11 @@ def released_backups(
 
 
 def held_before_breaks(holds: Iterable[Hold], catalogue: Catalogue) -> set[str]:
-    """Return the IDs of the backups in `holds` that precede the history break.
+    """Return the IDs of the held backups that were taken before the history break (evidence of data loss).
 
-    A hold also includes the first backup after the break if that backup contains the change archive up to the break.
-    Accepting the break does not release that backup, unless a recovery has replaced its data.
+    A hold can also cover the first backup after the break, if that backup stores the archived changes leading up to the
+    break. That backup stays protected when the operator acknowledges the break, so it is returned only if a recovery
+    has replaced its data.
     """
     found: set[str] = set()
     for hold in holds:
@@ -83,10 +89,12 @@ def _has_archive_of_break(name: str, catalogue: Catalogue) -> bool:
 
 
 def left_behind(repository: Repository, catalogue: Catalogue) -> dict[str, str]:
-    """Return an explanation, keyed by backup ID, for each backup that cannot expire because it was never compared with
-    a later one.
+    """Explain which backups cannot expire, and why. The result is keyed by backup ID.
 
-    This excludes the last backup of a host that is only waiting for its turn, and backups on hold for a history break.
+    A backup can expire only after a later backup has been compared with it to check for data loss. Two kinds of backup
+    that have not been compared are omitted:
+    * the last backup of a host that is only waiting for its turn to take the next one;
+    * backups that are on hold because of a history break.
     """
     waiting = uncompared_points(repository, catalogue)
     held = _points_of(hold for hold in _break_holds(repository) if hold.release is None)
@@ -113,8 +121,8 @@ def left_behind(repository: Repository, catalogue: Catalogue) -> dict[str, str]:
 
 
 def _takes_over(repository: Repository, first: Manifest, older: Manifest) -> bool:
-    """Check whether a new host replaces the host that took `older`, as opposed to joining the rotation. `first` is the
-    new host's first backup.
+    """Check whether a new host is a replacement for the host that took the `older` backup, rather than an additional
+    host that takes turns with it. `first` is the new host's first backup.
     """
     if first.cluster != older.cluster:
         return False
@@ -130,10 +138,11 @@ def _host_of(repository: Repository, point: Manifest) -> str:
 def points_before_gaps(
     repository: Repository, catalogue: Catalogue, cluster: str, remembered: Sequence[LastBackup] = ()
 ) -> list[Manifest]:
-    """Return the backups of `cluster` that were never compared even though backups have continued since, excluding
-    those on hold.
+    """Return the backups of `cluster` after which a data loss could have gone unnoticed, because later backups were
+    taken but none was compared with them. Backups that are on hold are omitted.
 
-    This host's `remembered` backups are also excluded, because its next backup will close the gap after them.
+    The backups that this host has recorded locally (`remembered`) are also omitted, because the host's next backup will
+    make the missing comparison.
     """
     points = {point.id: point for point in catalogue.points if point.cluster == cluster}
     admitted = [writer.key for writer in repository.trust.writers]
@@ -145,20 +154,23 @@ def points_before_gaps(
         return is_newer_host and later.lineage != last.lineage and not is_explained(last)
 
     def is_explained(last: StoredBackup) -> bool:
-        """Check whether this host was set up by a recovery that considered `last`. If so, it is unknown whether the
-        host that took `last` is still running, until an operator revokes that host.
+        """Check whether this host was set up by a recovery that found the backup `last` among its possible sources.
+
+        In that case, the host that took the backup may still be running. This remains uncertain until an operator
+        revokes that host's key.
         """
         return any(recovery.covers(last.id) for own in remembered[-1:] for recovery in own.state.recoveries)
 
     def time_of_deleted(name: str, last: StoredBackup) -> datetime | None:
-        """Estimate the time of a deleted backup. Pruning deletes the oldest manifests of a lineage first, so one from
-        the same lineage is no later than `last`.
+        """Return the latest time at which a deleted backup can have been taken, or None if it is unknown. Pruning
+        deletes the oldest backups of a lineage (chain of backups) first. A deleted backup from the same lineage as
+        `last` therefore cannot be newer than `last`.
         """
         return last.time if name.startswith(last.lineage) else None
 
     backups = stored_backups(catalogue, cluster)
-    # In most repositories, the manifests alone show that there is no gap. Read the holds and releases only if there
-    # might be one.
+    # Look for gaps in data loss detection using the manifests first, which is enough to rule them out in most
+    # repositories. Read the retention holds and their releases only if there might be a gap.
     unproven = (uncompared(backups, Releases()) & points.keys()) - {backup.id for backup in remembered}
     if not (found := before_gaps(backups, unproven, is_successor=is_successor, time_of_deleted=time_of_deleted)):
         return []
@@ -175,8 +187,10 @@ def gap_findings(
     remembered: Sequence[LastBackup],
     max_key_loss: float,
 ) -> tuple[Finding, ...]:
-    """Return findings for gaps in the comparison chain that show signs of data loss, and for a host that keeps losing
-    its state directory.
+    """Return findings for two problems:
+
+    * A backup was never compared with a later one, and there are signs that etcd lost data after it.
+    * A host keeps losing its state directory.
 
     `name` is the repository as the user would specify it.
     """
@@ -215,7 +229,9 @@ def is_revoked(repository: Repository, key: str) -> bool:
 
 
 def proofs_of(catalogue: Catalogue, points: Iterable[Manifest]) -> frozenset[str]:
-    """Return the IDs of the backups whose manifests record a comparison with one of `points`. Pruning keeps these manifests."""
+    """Return the IDs of the backups that were checked for data loss against one of the backups in `points`. Their
+    manifests record the results, so pruning keeps those manifests.
+    """
     originals = ((point.id, point.original) for point in points)
     names = {name for own, (lineage, sequence) in originals for name in (own, f"{lineage}-{sequence}")}
     backups = stored_backups(catalogue)

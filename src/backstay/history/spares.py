@@ -1,8 +1,9 @@
-"""Distinguishes the backups and recorded activity of a spare machine from those of production when both use the same
-repository.
+"""Tells production apart from a spare machine, such as one used to rehearse a recovery, when both write backups and
+activity records to the same repository.
 
-A recovery on a spare machine starts a backup lineage that only newly admitted hosts write to. If the new hosts have
-instead replaced the old ones, the old hosts' signing keys are revoked.
+A recovery on a spare machine starts a new lineage (chain of backups), and only hosts that were newly added to the
+repository write to it. New hosts that have replaced production can be recognised because the old hosts' signing keys
+are revoked.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -17,19 +18,21 @@ from backstay.repository.repository import Repository
 
 
 def lineages_of_spares(repository: Repository, points: Sequence[Manifest], remembered: Collection[str]) -> set[str]:
-    """Return the lineages (chains of backups) in `points` that were written by spare machines. This host's `remembered`
-    backups identify the production installation.
+    """Return the lineages (chains of backups) in `points` that were written by spare machines rather than by production
+    hosts.
+
+    `remembered` lists the backups recorded in this host's local state, which are used to identify the production hosts.
     """
     return _of_newer_hosts(repository, ((point.lineage, point.writer) for point in points), remembered)
 
 
 def without_spares(repository: Repository, record: Record, remembered: Collection[str] = ()) -> Record:
-    """Return the activity `record` without the entries from spare machines. Their deletion entries are kept, because
-    deletions affect all hosts.
+    """Return the audit log `record` without the entries written by spare machines. Their entries about deleted backups
+    are kept, because a deletion affects all hosts.
 
-    New hosts may also be replacements for lost ones, so they count as spares only if an earlier lineage continued after
-    theirs started. That is the case if the earlier lineage has a later backup, or if `remembered` shows that it is this
-    host's current lineage.
+    A new host may be a replacement for a lost host rather than a spare. It counts as a spare only if an earlier chain
+    of backups (lineage) stayed in use after the new host started its own. An earlier lineage stayed in use if it has a
+    later backup, or if `remembered` shows that this host still writes to it.
     """
     backups = [
         entry for entry in record.entries if entry.kind is Kind.BACKUP and entry.subject and not entry.repository
@@ -54,8 +57,10 @@ def without_spares(repository: Repository, record: Record, remembered: Collectio
 def _of_newer_hosts(
     repository: Repository, signed: Iterable[tuple[str, str]], own_backups: Collection[str]
 ) -> set[str]:
-    """Return the lineages that were written only by newer hosts. A host is newer if it was admitted after all hosts
-    that wrote the lineages of `own_backups`. The result is empty if those earlier hosts have all been revoked.
+    """Return the lineages (chains of backups) that were written only by newer hosts.
+
+    The hosts that wrote the lineages of `own_backups` are the earlier hosts. A host is newer if it was given access to
+    the repository after all of them. If the keys of all earlier hosts have been revoked, the result is empty.
 
     `signed` contains (lineage, signing key) pairs.
     """

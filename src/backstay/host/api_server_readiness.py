@@ -114,7 +114,7 @@ def describe_answer(status: int, failed: Sequence[str]) -> str:
 
 
 def _ask(port: int, address: str, seconds: float, *, certificate: Path | None, limit: int) -> HttpResponse | None:
-    context = client_context(trust=Trust.ANY)  # this checks only whether the server runs, not its identity
+    context = client_context(trust=Trust.ANY)  # Only the server's health matters here, not its identity.
     if certificate is not None:
         with contextlib.suppress(OSError):
             context.load_cert_chain(certificate, certificate.with_suffix(".key"))

@@ -52,9 +52,10 @@ _SETTING = re.compile(r"""["']?(?P<name>initial-cluster(?:-state)?|discovery[\w-
 
 
 def guard_file(files: HostFiles, unit: str) -> Path:
-    """Return the file for the bootstrap guard: etcd's `--config-file` if it has one, otherwise the systemd drop-in.
+    """Return the file in which to write the settings that stop etcd from creating a new cluster (the bootstrap guard).
+    This is etcd's `--config-file` if it has one, and otherwise a systemd drop-in.
 
-    Raises `OSError`, or `ValueError` if the unit cannot be parsed.
+    Raises `ValueError` if the unit cannot be parsed, and may raise `OSError`.
     """
     settings = read_unit(files, _unit_file(files, unit)).flags.get("config-file")
     return files.path(settings or f"{systemd_unit.DIRECTORIES[0]}/{unit}.d/{DROP_IN}")
@@ -85,7 +86,8 @@ def guard_unit(files: HostFiles, unit: str, name: str, peer_urls: Iterable[str],
     if drop_in.name != DROP_IN:
         rewrite(disk, drop_in, _with_settings(drop_in.read_text(), wanted).encode())
         return
-    # Remove any previous guard, because the new one must be based on the original settings.
+    # Remove any drop-in that was written earlier to stop etcd from creating a new cluster. The new drop-in must be
+    # based on the unit's original settings.
     drop_in.unlink(missing_ok=True)
     if _is_guarded(files, unit_file, wanted):
         return

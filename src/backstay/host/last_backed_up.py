@@ -1,8 +1,8 @@
-"""Records which data directory was last backed up at each address. This is needed for an etcd that has no systemd unit,
-manifest or container on this host.
+"""Records which data directory was last backed up at each address. This is needed to find the data of an etcd that has
+no systemd unit, manifest or container on this host.
 
-The saved command lines are not sufficient, because the backup service may not have permission to read the settings of a
-process that has more Linux capabilities.
+backstay also saves etcd's command line, but cannot rely on it. If etcd has more Linux capabilities than the backup
+service, the service may not be permitted to read etcd's settings.
 """
 
 import hashlib
@@ -63,7 +63,9 @@ def save_backed_up(state: Path, configuration: str, endpoints: Sequence[str], di
 
 
 def forget_backed_up(last: LastBackedUp) -> None:
-    """Delete the record for an address that has been taken over by an installed etcd."""
+    """Forget which data directory was last backed up at an address. This is used when an installed etcd has replaced
+    the manually started one at that address.
+    """
     with suppress(OSError):
         last.file.unlink()
 

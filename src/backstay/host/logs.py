@@ -89,12 +89,12 @@ class Life:
 
 @dataclass(frozen=True, slots=True)
 class Log:
-    """The log lines since etcd last became ready, oldest first, with their timestamps. `place` is the log file or the
-    command that displays it.
-
-    `killed` is the number of consecutive times that etcd was stopped within minutes of starting. A line without a
-    timestamp inherits the previous line's. `undated` is the number of such lines at the end, and `modified` is the log
-    file's modification time.
+    """etcd's log since it last became ready, oldest line first. A line without a timestamp takes the time of the
+    previous line.
+    * `place` is the log file, or the command that displays the log.
+    * `killed` is the number of consecutive times that etcd was stopped within minutes of starting.
+    * `undated` is the number of lines without a timestamp at the end of the log.
+    * `modified` is the log file's modification time.
     """
 
     place: str
@@ -108,10 +108,11 @@ class Log:
     """The number of times that the kubelet or systemd has restarted the process."""
 
     def is_older(self, number: int, moment: datetime) -> bool:
-        """Check whether line `number` is known to be older than `moment`.
+        """Check whether log line `number` is known to have been written before `moment`.
 
-        Trailing lines without timestamps may be from a later start than the preceding line, because etcd rejects
-        invalid flags before it sets up its logger.
+        Lines at the end of the log may have no timestamp, because etcd rejects invalid flags before it sets up its
+        logger. Such lines may come from a later start than the line before them, so they are dated by the log's
+        modification time.
         """
         is_undated = self.modified is not None and number >= len(self.lines) - self.undated
         written = self.modified if is_undated else self.times[number]

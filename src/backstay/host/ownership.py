@@ -65,7 +65,8 @@ def give_tree(root: Path, user: int, group: int, *, mode: int | None = None, lab
     """
     held = os.open(root, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC)
     try:
-        # If root does not own the directory, an earlier attempt has already changed the owner.
+        # Change ownership only while the directory belongs to the root user. Any other owner means that an earlier
+        # attempt has already made the change.
         if os.geteuid() == 0 == os.fstat(held).st_uid:
             for _, folders, files, dir_fd in os.fwalk(".", topdown=False, dir_fd=held):
                 for name in (*folders, *files):

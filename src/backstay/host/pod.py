@@ -23,7 +23,9 @@ class PodRequest(StrEnum):
 
 
 class PodHost(LocalHost):
-    """A host backed by a PVC that is mounted at `volume`. The `request` callback blocks until the pod operation has completed."""
+    """A host that represents a pod's PVC, mounted at `volume`. The `request` callback performs an operation on the pod,
+    such as starting it, and blocks until the operation has completed.
+    """
 
     def __init__(self, root: Path, volume: str, request: Callable[[PodRequest], None]) -> None:
         super().__init__(root)

@@ -83,7 +83,7 @@ def processes(proc: Path, containing: str = "") -> Iterator[Process]:
             arguments=arguments,
             uid=uid,
             started_seconds_ago=uptime - started if uptime is not None else None,
-            # The entire host, including this process, may be running inside a pod.
+            # Exclude this process's own pod, because the entire host may be running inside a pod.
             is_workload=len(pod) > _STATIC_UID_LENGTH and pod != own_pod,
             is_stopped=_is_stopped(entry, state),
             unit=_last_in_cgroup(entry, _UNIT),
@@ -196,8 +196,8 @@ def lock_holder(proc: Path, file: os.stat_result) -> LockHolder | None:
 
 
 def _has_locked(proc: Path, holder: int, mark: str, file: os.stat_result) -> bool:
-    """Check whether the lock holder has `file` open and locked. `mark` is the lock's device and inode as shown in
-    `/proc/locks`. If `holder` is -1, all processes are searched.
+    """Check whether the process with the PID `holder` has `file` open and locked. If `holder` is -1, all processes are
+    searched. `mark` is the lock's device and inode as shown in `/proc/locks`.
     """
     for pid in [holder] if holder > 0 else _pids(proc):
         for link, _ in descriptors(proc, pid):

@@ -51,7 +51,9 @@ def control(manager: ServiceManager, action: str, service: str, *, waits: bool =
 
 
 def restart_changed(manager: ServiceManager, service: str, *, waits: bool = True) -> Command:
-    """Return the command that restarts a service after its unit file has changed. See `control` for `waits`."""
+    """Return the command that restarts a service after its unit file has changed. If `waits` is False, systemctl does
+    not wait for the service to become ready.
+    """
     if manager is not ServiceManager.SYSTEMD:
         return control(manager, "restart", service)
     return suggest(

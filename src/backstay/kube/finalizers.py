@@ -118,5 +118,7 @@ def without_deletion(json: JsonObject) -> JsonObject:
 
 
 def unfinished_deletion(change: ObjectChange) -> PendingDeletion | None:
-    """Return the pending deletion of an object that is reported as deleted but is still terminating, or None for other changes."""
+    """Return the state of the deletion if `change` reports an object as deleted while the object is still Terminating.
+    Return None for any other change.
+    """
     return pending_deletion(change.after.json) if change.change is Change.DELETED and change.after is not None else None

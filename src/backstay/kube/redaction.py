@@ -55,7 +55,8 @@ def holds_copy(annotation: str, value: object, values: SecretValues) -> bool:
 
 def redact(obj: KubernetesObject) -> KubernetesObject:
     """Return `obj` with its values redacted if it is a Secret, or unchanged otherwise."""
-    # Corrupt JSON outside the Kubernetes key prefix is decoded as plain text, but may still be a Secret.
+    # Search the text as well. A Secret is decoded as plain text if its JSON is corrupt and it is stored outside the
+    # Kubernetes key prefix.
     if not is_secret(obj.identity, obj.json) and _SECRET_TEXT not in obj.text:
         return obj
     json = redacted(obj.json) if obj.json is not None else None

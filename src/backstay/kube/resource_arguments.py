@@ -284,8 +284,8 @@ def _some(names: Sequence[str]) -> str:
 def compared(
     words: Sequence[str], before: Objects, after: Objects, namespace: str | None
 ) -> tuple[list[Resource], list[str]]:
-    """Return the resources and names for TYPE or TYPE/NAME arguments. Raise `ObjectNotFound` if a named object is in
-    neither source.
+    """Parse TYPE or TYPE/NAME arguments into resource types and object names. Raise `ObjectNotFound` if a named object
+    exists in neither of the two sources being compared.
     """
     resources = [find_in_either(word.partition("/")[0], before, after) for word in words]
     names = [word.partition("/")[2] for word in words]
@@ -307,7 +307,9 @@ def find_in_either(text: str, before: Objects, after: Objects) -> Resource:
 def warn_if_absent(
     sources: Sequence[Objects], resources: Sequence[Resource], namespace: str | None, reporting: Reporter
 ) -> bool:
-    """Warn and return True if the sources are not empty but do not contain any of the requested objects."""
+    """Warn if the sources do not contain any of the requested objects, and return whether a warning was shown. Empty
+    sources do not produce a warning.
+    """
     names = [resource.group_resource for resource in resources]
     wanted = namespace if any(resource.namespaced for resource in resources) or not resources else None
     found = []

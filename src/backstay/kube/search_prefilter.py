@@ -30,16 +30,19 @@ _ESCAPED = re.compile(r"[\x00-\x1f\x7f\"\\<>&\u2028\u2029\ufffd]")
 _ESCAPES = (b"\\u", b"\\/")
 """JSON escape sequences that could hide the search text. Values that contain them are always decoded."""
 _ALWAYS_DECODED = (b"CustomResourceDefinition", *(f'"kind":"{kind}"'.encode() for kind in BASE64_FIELDS))
-"""Markers of the kinds whose JSON is always decoded, because they can contain text that is not stored verbatim."""
+"""Byte strings that identify the Kubernetes kinds whose JSON is always decoded before searching. These kinds can
+contain text that does not appear in the raw bytes.
+"""
 _TYPE_AT = 6
 _HIDDEN = "redacted: 0 bytes"
 
 
 def sieve_for(wanted: str, release: Release, *, shows_secrets: bool = True, is_default: bool = False) -> Sieve | None:
-    """Return a prefilter for a case-sensitive search for `wanted`, or None if any value could match.
+    """Return a filter that quickly rules out values that cannot contain the text `wanted`, which is case-sensitive.
+    Return None if no value can be ruled out.
 
     If `shows_secrets` is false, Secret values are assumed to be redacted before the search. If `is_default` is set, the
-    text may come from a CRD default, so all custom resources pass the filter.
+    text may come from a default value in a CRD, so all custom resources pass the filter.
     """
     if not wanted or _NUMBER_OR_TIME.fullmatch(wanted) or _ESCAPED.search(wanted) or _is_printed(wanted):
         return None
@@ -66,8 +69,8 @@ def sieve_for(wanted: str, release: Release, *, shows_secrets: bool = True, is_d
 
 
 def may_be_default(wanted: str, objects: Objects) -> bool:
-    """Check whether `wanted` may occur in a default value that a CRD defines, or in the name of its field. Defaults are
-    not present in the stored objects.
+    """Check whether the search text may occur in a default value that a CRD defines, or in the name of a field with a
+    default. A search of the stored objects would miss such a match, because they do not contain the defaults.
     """
     definitions = objects.objects(Choice(objects.find("customresourcedefinitions")))
     schemas = (json.dumps(mappings(obj.json, "spec", "versions"), ensure_ascii=False) for obj in definitions)
@@ -87,7 +90,9 @@ def _names() -> str:
 
 
 def _is_printed(wanted: str) -> bool:
-    """Check whether `wanted` may be part of a field name or of the placeholder for a redacted Secret value."""
+    """Check whether the search text could match something that backstay adds when it prints an object: a field name or
+    the placeholder for a redacted Secret value.
+    """
     return wanted in _names() or re.sub(r"\d+", "0", wanted) in _HIDDEN
 
 

@@ -106,7 +106,9 @@ def _unwrapped(text: str) -> Iterator[str]:
     """Yield the decoded form of each possible base64 or hex string in `text`. Most results are not meaningful text."""
     for found in _HEX.finditer(text):
         digits = _NO_DIGIT.sub("", found[0])
-        for start in (0, 1):  # Try both alignments, because a preceding letter can look like the first hex digit.
+        # Decode from both the first and the second digit, because a letter just before the hex string can be mistaken
+        # for its first digit.
+        for start in (0, 1):
             yield _text(_unpacked(bytes.fromhex(digits[start : len(digits) - (len(digits) - start) % 2])))
     for found in _BASE64.finditer(text.replace("\\/", "/")):
         data = _decoded(_LAYOUT.sub("", found[0])) or b""

@@ -13,9 +13,10 @@ SNAPSHOTS, CONTENTS = f"volumesnapshots.{GROUP}", f"volumesnapshotcontents.{GROU
 OF_GROUPS = tuple(f"{name}.group{GROUP}" for name in ("volumegroupsnapshots", "volumegroupsnapshotcontents"))
 """The volume group snapshot resources. Recreating one of these objects would also take a new snapshot."""
 RESTORED_SUFFIX = "-restored"
-"""The name suffix of the second VolumeSnapshotContent that a restore creates.
+"""The name suffix for a second VolumeSnapshotContent, which a restore creates in addition to the original.
 
-It is needed because the controller does not bind a new VolumeSnapshot to a content that it created itself.
+The original cannot be reused, because the snapshot controller does not bind a new VolumeSnapshot to a
+VolumeSnapshotContent that the controller itself created.
 """
 
 

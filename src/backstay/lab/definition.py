@@ -58,12 +58,12 @@ class Words:
 
 @dataclass(frozen=True, slots=True)
 class Fact:
-    """A success condition of a lab. `why_not` returns an empty string if the condition is met, otherwise a one-sentence
-    diagnosis.
+    """A condition that the learner must meet to complete a lab. `why_not` returns an empty string if the condition is
+    met, and otherwise a one-sentence diagnosis.
 
-    If `is_kept` is set, the condition is true at the start and must still be true at the end. It is displayed as met
-    only after all preceding conditions are met. Until then, the `still_safe` message tells the learner what has not
-    been lost.
+    `is_kept` marks a condition that is already true at the start and must still be true at the end. Such a condition is
+    displayed as met only after all preceding conditions are met. Until then, the `still_safe` message tells the learner
+    what has not been lost.
     """
 
     text: str
@@ -103,7 +103,9 @@ class Lab:
     variables: Mapping[str, str] = field(default_factory=dict)
     """Environment variables for the lab's shell. Values can refer to ports by name, as in `http://127.0.0.1:{side}`."""
     watched_key: str = ""
-    """An etcd key that must not exist while the API server is running. `tools/api_server` records violations for grading."""
+    """An etcd key that must not exist while the API server is running. If it does, `tools/api_server` records this so
+    that the lab can be graded on it.
+    """
 
     @property
     def name(self) -> str:

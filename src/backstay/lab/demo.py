@@ -104,10 +104,11 @@ class SampleCluster:
         }
 
     def play(self, chapter: Chapter) -> Iterator[str]:
-        """Prepare the cluster for a chapter of the demo and yield the command lines to pass to `run`.
+        """Prepare the cluster for a chapter of the demo, and yield the command lines to pass to `run`.
 
         As in a Kubernetes cluster, etcd is compacted only up to a revision that the timer has already archived. A lease
-        may have expired since then, and compacting that change would interrupt the change archive.
+        may have expired after that revision. Compacting this change before it is archived would interrupt the change
+        archive.
         """
         if chapter.is_after_compaction:
             self._archived = min(report.revision for report in read_reports(self._state(), "shop").values())

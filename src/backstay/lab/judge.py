@@ -23,8 +23,8 @@ class FactState(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """The grading result for one success condition. `why` is set only for the first unmet condition and for the opening
-    question.
+    """The grading result for one of a lab's success conditions, or for its opening question. `why` explains a failure,
+    and is set only for that question and for the first unmet condition.
     """
 
     text: str
@@ -44,7 +44,9 @@ class Judgement:
 
     @property
     def held(self) -> int:
-        """The number of success conditions that are met. A correct answer to the opening question counts as one."""
+        """The number of the lab's success conditions that are met. Answering the lab's opening question correctly
+        counts as one condition.
+        """
         return sum(row.standing is FactState.YES for row in self.rows)
 
     @property

@@ -12,12 +12,12 @@ need an extra backup during a rolling reboot or upgrade, and none should wait an
 eight snapshots a day.
 """
 _OVERDUE_SECONDS = 100
-"""The number of seconds within which the archiving host must store a change. This is long enough for the host's timer
-to fire again.
+"""The time in seconds after which a change that the archiving host has not stored is overdue. It is long enough for
+that host's timer to fire again.
 """
 _SAME_RUN_SECONDS = 60
-"""The tolerance for comparing timestamps from two hosts. If their scheduled jobs ran within this many seconds of each
-other, they may have seen the same changes.
+"""The tolerance in seconds for comparing timestamps from two hosts. Scheduled runs on two hosts that are this close
+together may have seen the same changes.
 """
 
 
@@ -32,11 +32,12 @@ def may_restart(extra_backups: Iterable[datetime], now: datetime) -> bool:
 
 
 def is_abandoned(archived: int, samples: Sequence[tuple[int, int]]) -> bool:
-    """Check whether another host has stopped archiving changes. `archived` is the Unix time of its last archive batch.
+    """Check whether another host has stopped archiving changes. `archived` is the Unix time of that host's last archive
+    batch.
 
-    `samples` contains the `(time, revision)` pairs that this host has observed, newest last. The age of the batch is
-    not sufficient evidence, because no batches are written while etcd is idle. A wrong result costs an additional
-    snapshot but does not lose data.
+    An old batch is not sufficient evidence, because no batches are written while etcd is idle. `samples` shows whether
+    etcd has changed since then: it contains the `(time, revision)` pairs that this host has observed, newest last. A
+    wrong result causes an unnecessary snapshot but does not lose data.
     """
     now, newest = samples[-1]
     lacks_change = any(second > archived and revision != newest for second, revision in samples)

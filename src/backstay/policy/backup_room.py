@@ -9,8 +9,8 @@ from datetime import datetime, timedelta
 from backstay.policy.retention.policy import DAY, Policy
 
 _NEXT_BACKUPS = 3
-"""The number of additional backups to reserve space for. The margin is needed because a new backup is stored before the
-old one is marked for deletion, and the old one then remains for up to two more days.
+"""The number of backups to reserve space for in addition to the retained ones. A new backup is stored before the old
+one is marked for deletion, and the old one then stays in storage for up to two more days.
 """
 
 
@@ -31,8 +31,10 @@ def room_for_backups(kept: int, full_backups: Sequence[int], within: timedelta) 
 
 
 def room_for_plain_backups(kept: int, files: Sequence[tuple[datetime, int]], within: timedelta) -> int:
-    """Return the number of bytes that plain snapshot files may add during `within`. `files` contains the time and size
-    of each existing file. There may be many files per day, and each is a full snapshot.
+    """Estimate how many more bytes plain snapshot files may occupy over the period `within`.
+
+    `files` contains the time and size of each existing file. Each file is a full snapshot, and there may be many per
+    day.
     """
     if not files:
         return 0

@@ -41,8 +41,8 @@ class CronSchedule:
 
     def after(self, time: datetime) -> datetime:
         """Return the first scheduled time after `time`, in UTC."""
-        # Start from the previous day, because a daylight saving time transition at midnight can move one of its
-        # scheduled times into this day.
+        # Start the search a day early. If daylight saving time changes at midnight, one of the previous day's scheduled
+        # times can move into this day.
         first = time.astimezone(self.zone).date() - _DAY
         days = (first + number * _DAY for number in count())
         starts = (min((start for start in self._starts(day) if start > time), default=None) for day in days)

@@ -10,17 +10,19 @@ ESTABLISHED = 7 * DAY
 than this.
 """
 _DAILY_LIMITS = ((ESTABLISHED, 48), (DAY, 24), (timedelta.min, 12))
-"""The daily limits on extra backups. Each entry contains the minimum age of the deleted object and the limit that
-applies to it. Older objects have higher limits, so deleting new objects cannot use up the allowance for old ones.
+"""The daily limits on extra (unscheduled) backups after a deletion, as (minimum age of the deleted object, limit)
+pairs. Older objects have higher limits, so deleting new objects cannot use up the allowance for old ones.
 
-Every extra backup counts towards every limit, whatever triggered it. Hosts therefore need to share only the times of
-their extra backups.
+Every extra backup counts towards every limit, regardless of what triggered it. Hosts therefore need to share only the
+times of their extra backups.
 """
 
 
 def is_within_allowance(age: timedelta, extra_backups: Iterable[datetime], now: datetime) -> bool:
-    """Check whether deleting an object of this `age` may trigger another extra backup, given the times of previous
-    extra backups.
+    """Check whether the daily limit allows another extra (unscheduled) backup after an object has been deleted.
+
+    The limit depends on the `age` of the deleted object. `extra_backups` contains the times of the previous extra
+    backups.
     """
     limit = next(limit for least, limit in _DAILY_LIMITS if age >= least)
     return len(of_last_day(extra_backups, now)) < limit

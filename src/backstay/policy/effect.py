@@ -13,8 +13,8 @@ _SHOWN_STARTS = 3
 _HOUR = timedelta(hours=1)
 _RATES = {_HOUR: "hourly", DAY: "daily"}
 _BURST = 10
-"""The threshold for the warning about bursts, in minutes. A schedule triggers the warning if it runs every minute and
-then pauses for longer than this.
+"""A pause length in minutes. If a schedule runs every minute and then pauses for longer than this, backstay warns that
+it runs in bursts.
 """
 
 
@@ -36,9 +36,9 @@ def backups_a_day(tier: Tier) -> float:
 def kept_backups(policy: Policy, a_day: float) -> int:
     """Estimate the number of backups retained in the steady state, given `a_day` backups per day."""
     count, age = policy.all_within / DAY * a_day, policy.all_within
-    for rule in sorted(
-        policy.every_rule, key=lambda rule: rule.every.length
-    ):  # Apply the most frequent rule first, because it determines retention for the period that it covers.
+    for rule in sorted(policy.every_rule, key=lambda rule: rule.every.length):
+        # Start with the rule that keeps backups most frequently. Where rules overlap, that rule determines how many
+        # backups are kept.
         # A count-based rule skips periods without a backup, so it covers a longer time if backups are infrequent.
         period = max(rule.every.length, DAY / a_day)
         reach = rule.number * period if isinstance(rule, Count) else rule.within.length

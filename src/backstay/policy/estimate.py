@@ -24,7 +24,9 @@ ALL_KEPT = timedelta(days=7)
 THINNED_TO = timedelta(days=1)
 BASE_MAX_AGE = timedelta(hours=24)
 BASE_MAX_RATIO = 8.0
-"""The age and size ratio at which a new full backup is taken, as in `repository.points.incremental.BaseRule`."""
+"""The limits that trigger a new full backup: the age of the last one, and the size of the incremental backups relative
+to it. They match `repository.points.incremental.BaseRule`.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +44,9 @@ class Interval:
     created: int
     deleted: int
     compacts: bool = False
-    """Whether etcd is compacted within one interval. If so, a longer interval does not contain more history."""
+    """Whether etcd is compacted within one backup interval. If so, backing up less often does not add more revision
+    history to each backup.
+    """
 
     @property
     def each(self) -> int:
@@ -56,8 +60,8 @@ class Interval:
         changed = self.updated + self.created + self.deleted
         distinct = self.updated * min(times, 1.0) + (self.created + self.deleted) * times
         state = round(self.state * distinct / changed) if changed else self.state
-        # The number of versions is proportional to the interval. All versions except the latest of each key count as
-        # history.
+        # The number of key versions written is proportional to the backup interval. The latest version of each key is
+        # current data, and all other versions count as revision history.
         history = max(0, round((self.state + self.history) * times) - state)
         if self.compacts:
             history = min(history, self.history)

@@ -68,10 +68,10 @@ class Reason(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Retention:
-    """Retention options that keep all backups newer than `keep`, and the `keep_last` newest valid backups regardless of
-    age.
+    """The retention options for plain backup files. All backups younger than `keep` are kept. The newest `keep_last`
+    valid backups are also kept, however old they are.
 
-    Backups created by other tools may use the same naming scheme, and are kept unless `remove_unrecorded` is set.
+    Other tools may create backups with the same naming scheme. These are deleted only if `remove_unrecorded` is set.
     """
 
     keep: timedelta
@@ -118,7 +118,9 @@ class Decision:
 
 @dataclass(frozen=True, slots=True)
 class _Staying:
-    """The valid backup files that are kept regardless of age, which makes it safe to delete other files."""
+    """The valid backup files that are always kept, regardless of their age. Other files can be deleted safely because
+    these remain.
+    """
 
     newest: BackupFile | None
     last: frozenset[str]
@@ -158,7 +160,8 @@ def decide(files: Iterable[BackupFile], now: datetime, retention: Retention) -> 
 
 
 def _reason(file: BackupFile, staying: _Staying, now: datetime, retention: Retention) -> Reason:
-    # Marked files are exempt from this check because a restored cluster has a different cluster ID.
+    # Keep the files of other clusters, unless they are already marked for deletion. A restore changes the cluster ID,
+    # so this cluster's own marked files can appear to belong to another cluster.
     if file.whose is Whose.ANOTHER and file.marked is None:
         return Reason.ANOTHER_CLUSTER
     if file.is_held:

@@ -24,7 +24,9 @@ from enum import Enum
 LATENESS = timedelta(minutes=1)
 """The maximum expected delay between a backup becoming due and the caller starting it."""
 USUAL_ALLOWANCE = timedelta(minutes=10)
-"""The default time allowed for a backup, which is also the minimum. A tenth of the RPO is used instead if that is shorter."""
+"""The time allowed for a backup, unless recent backups have needed more. If a tenth of the RPO is shorter, that is used
+instead.
+"""
 RECENT_RUNS = 10
 FIRST_RETRY = timedelta(seconds=30)
 _RETRIES_PER_RPO = 15
@@ -32,11 +34,12 @@ _RETRIES_PER_RPO = 15
 
 @dataclass(frozen=True, slots=True)
 class Timing:
-    """Timing parameters for the backup scheduler. `lateness` is how late the caller may start a backup, and
-    `usual_allowance` is the default time allowed for a backup.
+    """Timing parameters for the backup scheduler.
 
-    `first_retry` is the delay after the first failure. The delay doubles up to `longest_retry`, which defaults to a
-    fifteenth of the RPO.
+    * `lateness`: the maximum delay between a backup becoming due and the caller starting it.
+    * `usual_allowance`: the time allowed for a backup by default.
+    * `first_retry`: the delay before retrying after the first failure. It doubles with each further failure.
+    * `longest_retry`: the maximum retry delay, which defaults to a fifteenth of the RPO.
     """
 
     lateness: timedelta = LATENESS
@@ -102,11 +105,11 @@ class Run:
 
 @dataclass(frozen=True, slots=True)
 class NextRun:
-    """The start time of the next backup and the reason for it. The RPO is violated if no further backup succeeds by
-    `deadline`.
+    """When the next backup starts, and why.
 
-    `holds` is true if a backup that begins at `start` and takes no longer than `allowance` finishes by the deadline.
-    `deadline` and `holds` are None if no backup has succeeded yet.
+    `deadline` is the time by which another backup must succeed to meet the RPO. `holds` is true if the next backup will
+    meet that deadline, assuming that it begins at `start` and takes no longer than the time estimated by `allowance`.
+    Both fields are None if no backup has succeeded yet.
     """
 
     start: datetime

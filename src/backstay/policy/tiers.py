@@ -21,8 +21,11 @@ SHORTEST_RPO = timedelta(minutes=5)
 
 @dataclass(frozen=True, slots=True)
 class Thinning:
-    """Retention settings for a tier that keeps fewer backups as they age. `rules` are duration-based rules, `counts`
-    are rules such as `7 daily`, and `last` is the number of most recent backups to keep.
+    """Retention settings that keep fewer backups as the backups get older.
+
+    * `rules` are the rules that apply for a given duration.
+    * `counts` are the rules that keep a given number of backups, such as `7 daily`.
+    * `last` is the number of most recent backups to keep.
     """
 
     rules: tuple[Rule, ...] = ()
@@ -85,8 +88,8 @@ class Tier:
             )
 
     def keeping_changes(self, period: Period) -> Tier:
-        """Return a copy of the tier that retains archived changes for `period`, capped at the backup retention period.
-        A tier that already has an `archive` is returned unchanged.
+        """Return a copy of the tier that retains archived changes for `period`, but no longer than it retains backups.
+        If the tier already has its own `archive` setting, it is returned unchanged.
         """
         if self.archive is not None:
             return self
@@ -103,8 +106,9 @@ class Tier:
         thinning = self.thinning
         if thinning is None:
             return retention_of(self.every, self.keep, self.archived_for, self.zone)
-        # Shorten the period in which all backups are kept, so that a rule such as `1h:2d` can take effect. If there are
-        # only count-based rules, use one day, because they do not promise to keep every recent backup.
+        # All backups are kept for an initial period. Shorten that period so that a thinning rule such as `1h:2d` can
+        # take effect. Count-based rules do not guarantee that every recent backup is kept, so use one day if there are
+        # no other rules.
         youngest = (
             min([EVERY_POINT_WITHIN, *(rule.within.length for rule in thinning.rules)]) if thinning.rules else DAY
         )
@@ -123,11 +127,11 @@ class Tier:
 
 
 def retention_of(every: Period, keep: Period, archive: Period | None = None, zone: tzinfo = UTC) -> Policy:
-    """Return a policy that keeps one backup per `every` period for the duration `keep`, and all recent backups with
-    their revision history.
+    """Build a retention policy that keeps one backup per interval (`every`) for the period `keep`. It also keeps all
+    recent backups, including their revision history.
 
-    Backups are not deleted within the `archive` period, because restoring to a time between two backups requires both
-    of them.
+    `archive` is the period covered by the change archive. No backups in that period are deleted, because restoring to a
+    time between two backups requires both of them.
     """
     youngest = EVERY_POINT_WITHIN if archive is None else max(EVERY_POINT_WITHIN, archive.length)
     return Policy((Rule(every, keep),), all_within=min(youngest, keep.length), zone=zone)

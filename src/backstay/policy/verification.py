@@ -43,6 +43,6 @@ def _since(point: Checked) -> datetime:
 
 
 def _waits_since(point: Checked) -> tuple[datetime, datetime]:
-    # Break ties by age so that consecutive backups are verified together. They share data files, which each round reads
-    # only once.
+    # Break ties by age so that consecutive backups are verified in the same round. This saves reads, because such
+    # backups share data files and a round reads each file only once.
     return _since(point), point.made

@@ -25,7 +25,7 @@ class EarlierRecovery:
     """The names of the hosts that were instructed to join the recovered cluster."""
 
     def has_made(self, state: Fingerprint) -> bool:
-        """Check whether this is the most recent recovery in the history of the data that `state` describes."""
+        """Check whether this recovery is the last one that the etcd data described by `state` has been through."""
         if not self.is_recorded:
             return state.raised_to == self.record.raised_to and not state.recoveries
         return bool(state.recoveries) and state.recoveries[-1].member == self.record.member
@@ -55,7 +55,9 @@ def earlier_recoveries(host: Host, etcd: Installation | None) -> list[EarlierRec
 
 
 def given_up_directories(host: Host) -> set[Path]:
-    """Return the data directories that the operator agreed to discard by confirming a join with the member's name.
+    """Return the old data directories that the operator agreed to discard when this host joined a cluster. The operator
+    agrees by confirming the join with the member's name.
+
     Raises `FormatInvalid` if a journal cannot be parsed.
     """
     given_up = set[Path]()
@@ -69,8 +71,10 @@ def given_up_directories(host: Host) -> set[Path]:
 
 
 def expected_to_join(host: Host, etcd: Installation) -> frozenset[str]:
-    """Return the hosts that were expected to join the cluster after the last recovery. That recovery took a backup
-    before they could join, so the backup does not list them even though they have not left the cluster.
+    """Return the hosts that were expected to join the cluster after the last recovery.
+
+    The recovery took a backup before these hosts could join, so that backup does not list them as members. This must
+    not be taken to mean that they have left the cluster.
     """
     kept = [earlier for earlier in earlier_recoveries(host, etcd) if not earlier.is_rolled_back]
     return kept[-1].joining if kept else frozenset()
@@ -87,8 +91,11 @@ def highest_revision(host: Host, etcd: Installation) -> int:
 
 
 def _is_of(etcd: Installation, directory: Path, endpoint: str, host: Host) -> bool:
-    """Check whether a past recovery's data directory or endpoint belongs to `etcd`. The data may have been moved since
-    then, and a container may have taken over another container's address.
+    """Check whether a past recovery was a recovery of `etcd`, judging by the data directory and endpoint that it
+    recorded.
+
+    Neither is enough on its own: the data may have been moved since the recovery, and one container may have taken over
+    another container's address.
     """
     if etcd.data_dir is not None and etcd.data_dir.resolve() == directory:
         return True

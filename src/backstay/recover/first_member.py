@@ -1,9 +1,10 @@
 """Ensures that only one host bootstraps the recovered cluster (see decision 0071).
 
-The hosts hold an election in which the operator relays the votes: a host that goes on standby for another host votes
-for it and prints the vote.
+The hosts elect that host. A host votes by going on standby for another host. It prints its vote, and the operator
+passes the vote on.
 
-* `bound_to` returns the host that this host has voted for, until that host responds or is declared lost.
+* `bound_to` returns the host that this host has voted for. The vote is binding until the chosen host responds or is
+  declared lost.
 * `missing_votes` returns the hosts whose votes this host still needs before it can bootstrap the cluster.
 
 These pure functions are the only implementation of the rule. Both `recover` and the model in
@@ -21,12 +22,12 @@ NEVER = -1
 
 @dataclass(frozen=True, slots=True)
 class Vote:
-    """The vote that a host prints when it goes on standby. `founder` is the host that it votes for, or empty if it did
-    not specify one.
+    """A host's choice of the host that will bootstrap the recovered cluster. A host prints its vote when it goes on
+    standby. `founder` is the chosen host, or empty if none was specified.
 
     `at` is the Unix time of the vote. A host's votes have increasing timestamps even if its clock is set back.
-    `has_founded` is true if the host's data belongs to an already recovered cluster, in which case its vote does not
-    count for the old cluster.
+    `has_founded` is true if the host's data belongs to a cluster that has already been recovered. Such a vote does not
+    count towards recovering the old cluster.
     """
 
     host: str
@@ -37,10 +38,11 @@ class Vote:
 
 @dataclass(frozen=True, slots=True)
 class Voter:
-    """This host's voting state: when it last voted and for which host. `founder` is empty if it has not committed its
-    vote to a host.
+    """This host's part in the vote on which host bootstraps the recovered cluster.
 
-    `is_open` is true if this host has also printed a vote that does not name a host, which any other host may use.
+    `voted_at` is the time of its last vote. `founder` is the host to which it has committed that vote, or empty if
+    there is none. `is_open` is true if it has also printed an open vote, which does not name a host and can be used by
+    any other host.
     """
 
     name: str
@@ -50,8 +52,11 @@ class Voter:
 
 
 def counted(voter: Voter, votes: Iterable[Vote], now: int) -> Iterator[Vote]:
-    """Yield the valid votes that this host may count. When a host votes, it forfeits all votes that it received earlier."""
-    # If the clocks have been set back, new votes are still dated after the last recovery.
+    """Yield the valid votes that this host may count in the election of the host that bootstraps the cluster. When a
+    host casts its own vote, it can no longer count any votes that it received earlier.
+    """
+    # The clocks may have been set back, but new votes are still dated after the last recovery. Advance `now` so that
+    # they remain valid.
     now = max(now, voter.voted_at)
     for vote in votes:
         is_valid = abs(now - vote.at) <= VALID_SECONDS
@@ -60,11 +65,12 @@ def counted(voter: Voter, votes: Iterable[Vote], now: int) -> Iterator[Vote]:
 
 
 def bound_to(voter: Voter, votes: Iterable[Vote], gone: Collection[str], now: int) -> str:
-    """Return the host that this host has voted for and is still waiting on, or an empty string if there is none.
+    """Return the host that this host has chosen (voted for) to bootstrap the recovered cluster, if that vote is still
+    binding. Otherwise, return an empty string.
 
-    Until that host responds or is declared lost, this host must not bootstrap a cluster, vote for another host or start
-    its old etcd. The other host responds by casting a newer vote. This shows that it has not bootstrapped a cluster,
-    and releases this host from its vote.
+    While the vote is binding, this host must not bootstrap a cluster, vote for another host or start its old etcd. The
+    vote stops being binding when the chosen host is declared lost or casts a newer vote itself. A newer vote shows that
+    the chosen host has not bootstrapped a cluster.
     """
     has_answered = any(vote.host == voter.founder for vote in counted(voter, votes, now))
     return "" if has_answered or voter.founder in gone else voter.founder
@@ -73,12 +79,14 @@ def bound_to(voter: Voter, votes: Iterable[Vote], gone: Collection[str], now: in
 def missing_votes(
     voter: Voter, members: Collection[str], votes: Iterable[Vote], gone: Collection[str], now: int
 ) -> tuple[str, ...]:
-    """Return the hosts whose votes are missing, or an empty tuple if this host may bootstrap the cluster. At least one
-    of the returned hosts must vote for this host first.
+    """Check whether this host has enough votes to bootstrap the recovered cluster. Return an empty tuple if it does.
+    Otherwise, return the hosts whose votes are missing; at least one of them must vote for this host first.
 
-    `members` lists all members of the old cluster. A majority of them, including this host, is sufficient unless this
-    host has itself cast an open vote (one that does not name a host). Otherwise, every other host must either vote for
-    this host or be declared lost, except that one host may cast an open vote.
+    `members` lists all members of the old cluster. Normally, a majority of them is sufficient, counting this host.
+
+    A stricter rule applies if this host has cast an open vote, which does not name a host and can be used by any other
+    host. Every other host must then have voted for this host or been declared lost. At most one of them may have cast
+    an open vote instead.
     """
     usable = list(counted(voter, votes, now))
     others = [name for name in members if name != voter.name]

@@ -48,7 +48,9 @@ from backstay.text.typed_json import from_json, to_json
 
 DIRECTORY = journal_lines.DIRECTORY
 STANDING_BY = "--join URL --founder ID"
-"""The `recover` options to suggest for a host on standby. The report on the first recovered host contains the complete command."""
+"""The `recover` options, with placeholders, to suggest on a host that is waiting to join the recovered cluster. The
+complete command is in the report printed on the first recovered host.
+"""
 
 _PLANS: Mapping[Task, type[HostPlan]] = {
     Task.BOOTSTRAP: bootstrap_plan.RecoverPlan,
@@ -76,8 +78,8 @@ class RecoveryJournal(Journal):
 
     @property
     def visible_since(self) -> datetime:
-        """A time by which this journal was visible to other processes. This can be later than `began` because a slow
-        disk may take seconds to write the journal.
+        """The latest time at which this journal can have become visible to other processes. This can be later than the
+        journal's start time (`began`), because a slow disk may take seconds to write the file.
         """
         first_step = (datetime.fromisoformat(line["at"]) for line in self._lines[1:2] if line["kind"] == "began")
         return max((self.began, *first_step))
@@ -167,11 +169,11 @@ def newest(directory: Path, disk: Disk, clock: Clock, data_dir: Path | None = No
         if data_dir is not None and journal.plan.data_directory != data_dir.resolve():
             continue
         has_started_again |= journal.state is State.STARTED_AGAIN
-        # If the host was put on standby twice, restarting it ended both standby plans.
+        # Skip earlier standby plans too. If the host was put on standby twice, starting etcd again ended both plans.
         if has_started_again and journal.task is Task.STAND_BY:
             continue
-        # A plan that was rolled back before its `stop` step never took over the manifests, so an earlier standby plan
-        # may still be in effect.
+        # A recovery that was rolled back before its `stop` step never moved the static pod manifests. If an earlier
+        # plan put the host on standby, that plan may therefore still be in effect.
         if journal.state is State.ROLLED_BACK and journal.task is not Task.STAND_BY and not journal.has_begun("stop"):
             undone = undone or journal
             continue
@@ -187,8 +189,8 @@ def since(directory: Path, earlier: str, disk: Disk, clock: Clock) -> list[Recov
 
 
 def before(journal: RecoveryJournal, disk: Disk, clock: Clock) -> RecoveryJournal | None:
-    """Return the most recent recovery of the same etcd before the standby plan in `journal`, or None if there is no
-    such recovery or it was rolled back.
+    """Find the last recovery of this etcd before the host went on standby. `journal` is the journal of the standby
+    plan. Return None if there was no such recovery or it was rolled back.
     """
     for path in journal_lines.paths(journal.path.parent.parent, newest_first=True):
         if path < journal.path:

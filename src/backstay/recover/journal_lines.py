@@ -35,7 +35,9 @@ class Journal:
         self._disk = disk
         self._clock = clock
         self.after_line: Callable[[str, str], None] = lambda kind, step: None
-        """A hook called with the kind and step of each line once it is on disk. Tests use it to kill the process at that point."""
+        """A hook that is called after each journal line has been written to disk, with the line's kind and the name of
+        its step. Tests use it to kill the process at that point.
+        """
 
     @classmethod
     def create(cls, directory: Path, disk: Disk, clock: Clock, **fields: Any) -> Self:

@@ -31,9 +31,10 @@ def exclusive(host: Host, disk: Disk, *, has_driver: bool = False) -> Iterator[P
     """Lock this host's recovery directory and yield its path. Raises `RecoveryUnfinished` if another command is
     operating on the host.
 
-    While the lock is held, backstay does not throttle its disk writes to protect etcd, because only a confirmed
-    recovery or repair takes the lock. `has_driver` means that the caller is part of the multi-host command that holds
-    the `ADMINISTRATOR` lock.
+    backstay normally throttles its disk writes to protect etcd. Throttling is off while the lock is held, because the
+    lock is taken only for a recovery or repair that the operator has confirmed.
+
+    Set `has_driver` if the caller is part of the multi-host command that already holds the `ADMINISTRATOR` lock.
     """
     directory = host.path(DIRECTORY)
     with translated(directory):

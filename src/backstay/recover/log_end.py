@@ -43,8 +43,8 @@ def why_incomplete(store: OpenedStore, files: MemberFiles) -> str:
 
 
 def why_not_the_end(applied: int, revision: int, files: MemberFiles) -> str:
-    """Return the reason why the Raft index `applied`, which produced `revision`, may not be the member's last entry, or
-    "" if it is the last.
+    """Explain why the member may have had Raft entries beyond the recovered data, or return "" if the data is known to
+    reach its last entry. `applied` is the Raft index of the recovered data, and `revision` is its revision.
     """
     if last_write(files) is None:
         return "the member has no WAL"

@@ -111,10 +111,11 @@ def read_own_member(etcd: Installation, files: MemberFiles) -> MemberState:
 def with_data(
     members: Sequence[MemberState], etcd: Installation, clock: Clock, last_backups: Sequence[LastBackup] = ()
 ) -> ClusterState:
-    """Build the cluster state from `members`, the first of which is the local member.
+    """Build the cluster state from `members`, the first of which is the local member. `last_backups` are the latest
+    backups taken by this host.
 
-    If other members are serving requests in a cluster that excludes the local member, the data on both sides is read
-    for comparison. `last_backups` are the latest backups taken by this host.
+    Other members may be serving requests as a separate cluster that does not include the local member. In that case,
+    the data of both the local member and that cluster is read so that they can be compared.
     """
     own, clusters = members[0], serving_clusters(members)
     apart = [cluster[0] for cluster in clusters if own not in cluster]
@@ -184,8 +185,8 @@ def _is_same(entry: Member, member: MemberState) -> bool:
 
 
 def _read_serving(member: MemberState, etcd: Installation, clock: Clock) -> tuple[MemberState, Fingerprint | None]:
-    """Return the current state and fingerprint of a healthy member. The member is queried again because it must be read
-    after the unhealthy members.
+    """Query a healthy member again, and return its current state and a summary of its data (a fingerprint). The earlier
+    response cannot be reused, because healthy members must be read after the unhealthy ones.
     """
     now = ask_client_port(member, etcd.credentials, clock) if member.url else None
     if now is None or not now.serves or not now.revision:
@@ -200,8 +201,8 @@ def _read_serving(member: MemberState, etcd: Installation, clock: Clock) -> tupl
 def _read_stopped(
     member: MemberState, serving: Sequence[MemberState], etcd: Installation, clock: Clock
 ) -> tuple[MemberState, Fingerprint | None]:
-    """Return the state and fingerprint of a member that is not serving requests, including every write that it may have
-    acknowledged.
+    """Read the files of a member that is not serving requests. Return the member's state and the fingerprint (revisions
+    and hashes) of its data. The data includes every write that the member may have acknowledged.
     """
     files = files_of_member(etcd)
     member = replace(member, log=read_raft_log(files))
@@ -213,9 +214,10 @@ def _read_stopped(
 def read_member(
     member: MemberState, files: MemberFiles, *, adopts_log: bool = True
 ) -> tuple[MemberState, Fingerprint | None]:
-    """Return the state and fingerprint of `member`, read from its data directory.
+    """Read a member's data directory, and return the member's state and a fingerprint (revisions and hashes) of its
+    data.
 
-    If the directory cannot be read as a whole, use the database or the WAL alone, whichever has the higher revision. If
+    If the database and WAL cannot be read together, use whichever of them reaches the higher revision on its own. If
     `adopts_log` is true, WAL entries that are not marked as committed are included.
     """
     member = replace(member, log=read_raft_log(files))

@@ -2,8 +2,10 @@
 the state transitions.
 
 This module is called by the CLI. Only one plan runs at a time: a lock excludes other processes, and a new plan is
-rejected while an earlier one is unfinished. A host on standby waits for its next plan, which takes over the manifests
-that were moved aside.
+rejected while an earlier one is unfinished.
+
+A host on standby has moved its static pod manifests aside and is waiting for its next plan. That plan takes over
+responsibility for the moved manifests.
 """
 
 import contextlib
@@ -92,9 +94,11 @@ class RecoveryTools:
     unpacking: Unpacking | None = None
     """The settings for opening a compressed or encrypted snapshot."""
     credentials: Credentials = NO_CREDENTIALS
-    """The credentials supplied by the user. Missing values default to the certificates in the plan."""
+    """The credentials that the user specified. For anything that the user omitted, the certificates in the recovery
+    plan are used.
+    """
     skip_preflight: bool = False
-    """Whether a resume or a rollback may stop a component that might not start again."""
+    """Whether to skip the check that a component can be restarted before stopping it during a resume or a rollback."""
     has_driver: bool = False
     """Whether this recovery is controlled by a multi-host command."""
     data_dir: Path | None = None
@@ -133,12 +137,12 @@ class Recovery:
 
     @contextlib.contextmanager
     def planning(self, *, ignores_join: bool = False) -> Iterator[None]:
-        """Provide a context for the planning phase. If planning fails because another recovery has started to move
-        files, `RecoveryUnfinished` is raised instead of the original error. It is also raised on entry if a recovery is
-        already unfinished.
+        """Guard the planning phase against other recoveries. `RecoveryUnfinished` is raised on entry if an earlier
+        recovery is unfinished. It also replaces any planning error if another recovery has started to move files in the
+        meantime.
 
-        Multi-host commands set `ignores_join` to disregard an unfinished join, because a join cannot be completed once
-        its cluster is lost.
+        Multi-host commands set `ignores_join` so that an unfinished join does not block them. A join cannot be
+        completed once the cluster that it was joining is lost.
         """
         if ignores_join and isinstance(self.stopped(), JoinPlan):
             yield
@@ -174,7 +178,9 @@ class Recovery:
         return now
 
     def stopped(self) -> HostPlan | None:
-        """Return the standby plan or unfinished recovery plan that has stopped the control plane, or None if there is none."""
+        """Return the plan that is keeping this host's control plane stopped, or None if there is none. This is either a
+        standby plan or the plan of an unfinished recovery.
+        """
         journal = self._newest()
         if journal is not None and journal.has_stopped_control_plane:
             return journal.plan
@@ -197,12 +203,17 @@ class Recovery:
         return journal is not None and journal.plan.is_for_new_host
 
     def voter(self, name: str) -> Voter:
-        """Return this host's state as a voter in the election of the founding member. `name` is the name of its etcd member."""
+        """Return this host's voting state. During a recovery, the hosts vote on which of them creates the new cluster.
+        `name` is the name of this host's etcd member.
+        """
         return voter_of(self._tools.host, name, self.data_directory())
 
     def with_vote(self, survivor: Survivor) -> Survivor:
-        """Return the member summary `survivor` with this host's vote for the founding member added. If this host has
-        not voted, the summary instead includes a response that releases the hosts that voted for it.
+        """Add this host's vote to its member summary, `survivor`. The vote specifies which host should start the
+        recovered cluster.
+
+        If this host is neither voting for another host nor starting the cluster itself, the summary instead shows that
+        it has given up any votes that other hosts cast for it.
         """
         journal = self._newest()
         if journal is not None and journal.state is State.STANDING_BY:
@@ -214,8 +225,8 @@ class Recovery:
         return line_with_answer(survivor, self.voter(survivor.name))
 
     def refuse_founding(self) -> None:
-        """Raise `RecoveryUnfinished` if this host has started to create a new cluster, because it can then no longer
-        vote for another host.
+        """Raise `RecoveryUnfinished` if this host has already started to create the new cluster. It can then no longer
+        agree that another host creates the cluster (`--stand-by --for`).
         """
         if self.is_founding():
             raise errors.RecoveryUnfinished(
@@ -260,11 +271,12 @@ class Recovery:
         built: Path | None = None,
         saved_pki: SavedControlPlane | None = None,
     ) -> RecoverReport:
-        """Create a new cluster according to `plan`. Pass `source` to skip examining the snapshot again, and `built` to
-        skip restoring it again.
+        """Create a new cluster according to `plan`. If the snapshot has already been examined or restored, pass the
+        result as `source` or `built` respectively, so that the work is not repeated.
 
-        The temporary directory `fetched` becomes the plan's staging directory, so that --resume needs neither the
-        repository nor a private key. The files in `saved_pki` are stored next to the journal for the same reason.
+        Two things are kept so that --resume needs neither the repository nor a private key. The temporary directory
+        `fetched` becomes the plan's staging directory, and the files in `saved_pki` are stored next to the recovery
+        journal.
 
         Raises `RecoveryUnfinished`, `RecoveryOvertaken` or the error of a failed step. These errors include the command
         to run next.
@@ -280,9 +292,9 @@ class Recovery:
     def stand_by(self, plan: StandByPlan, answers: Answers = NO_ANSWERS) -> StandByReport:
         """Stop the control plane on this host, even if a recovery is unfinished. Raises the same errors as `begin`.
 
-        If this host has already voted for another host as the founding member, that vote is kept by default. If the
-        plan specifies a different founding member, `answers` must release this host from its earlier vote; otherwise,
-        `HostBound` is raised.
+        Each host votes for the founding member, which is the one that receives the restored data. If this host has
+        already voted for another host, that vote is kept by default. A plan that specifies a different founding member
+        raises `HostBound`, unless the operator's `answers` withdraw the earlier vote.
         """
         founder = voter_of(self._tools.host, plan.cluster_name, plan.data_directory).founder
         if founder and not plan.founder:
@@ -293,11 +305,11 @@ class Recovery:
         return report
 
     def resume(self, answers: Answers = NO_ANSWERS) -> Any:
-        """Complete the unfinished recovery and return its report. If this host is a member of a recovered cluster and
-        is on standby, restart it.
+        """Complete the unfinished recovery and return its report. If this host is on standby and is a member of a
+        recovered cluster, start its etcd again.
 
-        Raises `RecoveryAbsent`, `RecoveryUnfinished`, `HostBound` (unless `answers` releases the host from its vote) or
-        the same errors as `begin`.
+        Raises `RecoveryAbsent`, `RecoveryUnfinished` or the same errors as `begin`. Raises `HostBound` if this host has
+        voted for another host to bootstrap the cluster, unless the operator's `answers` cancel that vote.
         """
         with self._locked() as directory:
             journal = self._newest()
@@ -312,7 +324,7 @@ class Recovery:
                 return self._start_again(journal, answers)
             work = self._work(journal)
             if journal.task is Task.BOOTSTRAP:
-                refuse_later_writes(work)  # Check this before a step stops an etcd that has become healthy again.
+                refuse_later_writes(work)  # etcd may be healthy again, so check for new writes before a step stops it.
             if journal.state is State.RUNNING and not journal.has_begun("stop"):
                 self.require_restartable(journal.plan)
             return self._run_steps(work)
@@ -320,13 +332,14 @@ class Recovery:
     def rollback(
         self, before: str = "", answers: Answers = NO_ANSWERS, cluster_name: str = "", keys: KeyPlan | None = None
     ) -> RollbackReport:
-        """Restore the old data and manifests, whichever state the recovery is in. See `rollback_loss` for the meaning
-        of `before`.
+        """Roll back a recovery from any stage by restoring the old data and manifests. `before` is the ID of the
+        recovery to undo, which is needed if the host was later put on standby (see `rollback_loss`).
 
         Raises:
 
         * `RecoveryAbsent` if there is no recovery to roll back
-        * `HostBound` unless `answers` releases the host from its vote
+        * `HostBound` if this host has voted for another host to bootstrap the cluster, and `answers` does not release
+          it from that vote
         * `RollbackRefused` if another host is serving the new cluster, or if the data loss must be confirmed with
           `cluster_name`
         * `StartPrevented` if a component might not restart
@@ -423,11 +436,12 @@ class Recovery:
         """Return the recovery that a rollback would undo and the writes made since that recovery. Raises
         `RecoveryAbsent` if there is no such recovery.
 
-        If a host was recovered and later put on standby, a rollback is ambiguous: it could end the standby or undo the
-        recovery. In that case, `before` must be the ID of the recovery. An empty `before` raises `RollbackRefused`, and
-        any other ID raises `RecoveryAbsent`.
+        If a host was recovered and later put on standby, a rollback could mean either ending the standby or undoing the
+        recovery. The caller must then pass the recovery's ID as `before`. Omitting the ID raises `RollbackRefused`, and
+        passing a different ID raises `RecoveryAbsent`.
 
-        Also raises the same errors as `refuse_emptying`, unless other hosts may still have the old data.
+        If there is no old data to roll back to, this raises the same errors as `refuse_emptying`. That check is skipped
+        if other hosts may still have the old data.
         """
         journal, _ = self._rollback_target(before)
         loss = loss_of(journal, self._tools.credentials, self._tools.clock)
@@ -437,15 +451,17 @@ class Recovery:
         return loss
 
     def has_restored_pki(self, before: str = "") -> bool:
-        """Check whether the recovery installed certificates and keys from a backup, which a rollback would also remove.
-        `before` selects the recovery as in `rollback_loss`.
+        """Check whether the recovery installed certificates and keys from a backup. If so, a rollback would remove them
+        too. `before` is the ID of the recovery, which is needed in the same cases as for `rollback_loss`.
         """
         journal, _ = self._rollback_target(before)
         return self._work(journal).pki.has_begun
 
     def finished_recovery(self, before: str = "") -> RecoveryJournal | None:
-        """Return the recovery that a rollback would undo, provided that it has finished and replaced existing data.
-        Otherwise, return None. `before` selects the recovery as in `rollback_loss`.
+        """Return the journal of the recovery that a rollback would undo. Return None if that recovery has not finished
+        or did not replace any existing data.
+
+        `before` selects the recovery in the same way as in `rollback_loss`.
         """
         journal, _ = self._rollback_target(before)
         return (
@@ -458,8 +474,8 @@ class Recovery:
         """Return the ID of the finished recovery that made this host a member of its multi-member cluster, or "" if
         there is none.
 
-        If a recovered host is on standby, it can restart with either its current data or the data from before that
-        recovery.
+        This matters when the host is later put on standby, because it can then be restarted with either its current
+        data or the data from before that recovery.
         """
         journal = self._newest_recovery()
         if journal is not None and journal.state is State.FINISHED and is_of_several(journal.plan):
@@ -523,7 +539,9 @@ class Recovery:
         return report
 
     def _start_again(self, standby: RecoveryJournal, answers: Answers) -> Any:
-        """Restart a host that is on standby, and complete any recovery that it had started earlier."""
+        """Take this host out of standby by starting etcd again. If the host had begun a recovery before it went on
+        standby, complete that recovery.
+        """
         work = self._work(standby)
         self._refuse_bound(standby.plan, answers)
         refuse_going_back_alone(standby.plan, work.credentials, work.clock)
@@ -553,11 +571,11 @@ class Recovery:
         return self._run_steps(self._work(earlier))
 
     def _rollback_target(self, before: str) -> tuple[RecoveryJournal, RecoveryJournal | None]:
-        """Return the plan that a rollback would undo, and this host's standby plan if it has one. The rollback ends the
-        standby too.
+        """Return the plan that a rollback would undo, and this host's standby plan if it has one.
 
-        All hosts of a cluster are put on standby before they roll back. If this host is on standby for another reason,
-        the rollback only restarts it.
+        A host on standby keeps its etcd stopped. All hosts of a cluster are put on standby before they roll back, and
+        the rollback also ends the standby. If this host is on standby for any other reason, the rollback only starts it
+        again.
         """
         target = self._newest()
         standby = None
@@ -604,8 +622,11 @@ class Recovery:
         return journal
 
     def _recovery_under(self, standby: RecoveryJournal) -> RecoveryJournal | None:
-        """Return the recovery that --resume and --rollback apply to while this host is on standby. This is the last
-        recovery before `standby`, provided that it is unfinished or involved several hosts. Otherwise, return None.
+        """Return the recovery that --resume and --rollback apply to while this host is on standby, or None if there is
+        none.
+
+        This is the last recovery before the host went on standby. It qualifies only if it is unfinished or involved
+        several hosts.
         """
         earlier = journals.before(standby, self._tools.disk, self._tools.clock)
         if earlier is not None and (earlier.state in UNFINISHED or is_of_several(earlier.plan)):
@@ -628,10 +649,10 @@ class Recovery:
 
 
 def _instead_of_rollback(journal: RecoveryJournal) -> str:
-    """Return the advice to show when a rollback is refused because another host is serving a recovered cluster.
+    """Return the advice to show when a rollback is refused because another host is already serving a recovered cluster.
 
-    If this host was creating a cluster but has not swapped its data directory yet, it is not part of the recovered
-    cluster and is advised to join it.
+    This host may have started to create a cluster itself without having replaced its data directory yet. In that case
+    it is not part of the recovered cluster, and the advice is to join that cluster.
     """
     if journal.state is State.FINISHED:
         return ""

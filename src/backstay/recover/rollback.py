@@ -77,8 +77,8 @@ class RollbackLoss:
     writes: int | None = 0
     seconds: int = 0
     old_data: OldData = OldData.PRESENT
-    """The kind of data that the rollback would restore. It is checked only for a finished recovery, because an
-    interrupted recovery must always be reversible so that a new one can start.
+    """The kind of data that the rollback would restore. This is checked only if the recovery has finished. An
+    interrupted recovery must always be allowed to roll back, because otherwise a new recovery could not start.
     """
 
     @property
@@ -176,8 +176,10 @@ def _old_data(plan: HostPlan) -> OldData:
 
 
 def refuse_emptying(losses: Sequence[RollbackLoss], typed: str) -> None:
-    """Raise `RollbackRefused` if no member has old data to restore. The operator can allow a rollback to an empty
-    cluster by passing a member's name as `typed`.
+    """Raise `RollbackRefused` if no member has old data to roll back to.
+
+    The operator can still roll back to an empty cluster by confirming with a member's name. `typed` is the name that
+    the operator entered.
     """
     found = {loss.old_data for loss in losses}
     is_named = any(loss.member == typed for loss in losses)
@@ -194,14 +196,16 @@ def refuse_emptying(losses: Sequence[RollbackLoss], typed: str) -> None:
 
 
 def greatest_loss(losses: Iterable[RollbackLoss]) -> RollbackLoss:
-    """Return the largest of the members' losses, which represents the loss for the whole cluster. The losses are not
-    added up, because the first member's count already includes the writes counted by members that joined later.
+    """Return how much a rollback would lose for the whole cluster, which is the largest loss of any member. The losses
+    are not added up, because the first member's count already includes the writes counted by members that joined later.
     """
     return max(losses, key=lambda loss: (loss.needs_name, loss.writes or 0, loss.writes is None))
 
 
 def refuse_unnamed(losses: Sequence[RollbackLoss], typed: str) -> None:
-    """Raise `RollbackRefused` if the rollback must be confirmed with a member name and `typed` does not match any member."""
+    """Raise `RollbackRefused` if the operator has to confirm the rollback by entering a member's name and has not done
+    so. `typed` is the name that the operator entered.
+    """
     if any(loss.needs_name for loss in losses) and all(not typed or loss.member != typed for loss in losses):
         loss = greatest_loss(losses)
         raise errors.RollbackRefused(
@@ -214,8 +218,10 @@ def refuse_unnamed(losses: Sequence[RollbackLoss], typed: str) -> None:
 
 
 def refuse_going_back_alone(plan: HostPlan, credentials: Credentials, clock: Clock, next_step: str = "") -> None:
-    """Raise `RollbackRefused` if another host is serving a cluster that does not include this host's old member, or if
-    that member was permanently removed from its cluster.
+    """Raise `RollbackRefused` if this host cannot return to its old etcd member. There are two such cases:
+
+    * The old member was permanently removed from its cluster.
+    * Another host is running a cluster that does not include the old member.
     """
     if isinstance(plan, StandByPlan) and plan.leaving:
         raise errors.RollbackRefused(
@@ -237,9 +243,10 @@ def refuse_going_back_alone(plan: HostPlan, credentials: Credentials, clock: Clo
 
 
 def ambiguous_rollback(plan: HostPlan, *, has_ended: bool) -> BackstayError:
-    """Return the error for a host on standby that has two possible rollback targets.
+    """Return the error for a standby host on which a rollback is ambiguous, because it could also undo an earlier
+    recovery.
 
-    `plan` is the host's earlier recovery. `has_ended` is true if that recovery finished and made the host a member.
+    `plan` is that earlier recovery. `has_ended` is true if it finished and made the host a member.
     """
     now = "restart this host with its current data" if has_ended else "finish that recovery"
     return errors.RollbackRefused(
@@ -294,11 +301,14 @@ def _joined_hosts(plan: HostPlan) -> list[str]:
 
 
 def _belongs(plan: HostPlan, listed: set[str]) -> bool:
-    """Check whether this host's old data still belongs to a cluster with the member IDs in `listed`."""
+    """Check whether the data that this host had before the recovery still belongs to the cluster whose member IDs are
+    in `listed`.
+    """
     if not isinstance(plan, RecoverPlan | JoinPlan):
         return False
     if not plan.old_member:
-        # This host's disk was empty, so any cluster without the founding member is treated as the old cluster.
+        # This host's disk was empty, so it has no old member ID to look for. Any cluster that does not contain the
+        # recovered cluster's first member is treated as the old cluster.
         return bool(plan.founder) and plan.founder not in listed
     return plan.old_member in listed
 

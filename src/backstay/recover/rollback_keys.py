@@ -1,8 +1,8 @@
-"""Provides the API server with the encryption keys for the data that a rollback restores, since those keys may have
-been rotated out after the recovery.
+"""Ensures that the API server can decrypt the data that a rollback restores. The encryption keys for that data may have
+been rotated out since the recovery.
 
-Before the rollback starts, the keys are written to the file that will be in effect afterwards, so an interrupted
-rollback can be resumed without access to a backup.
+Before the rollback starts, the keys are written to the file that the API server will use afterwards. An interrupted
+rollback can therefore be resumed without access to a backup.
 """
 
 import logging
@@ -38,7 +38,9 @@ class RollbackKeyFile:
         self._journals = journals
 
     def read(self, present: HostKeys) -> HostKeys:
-        """Return the encryption keys that the rollback will restore, or `present` if it does not replace the file."""
+        """Return the encryption keys that the host will have after the rollback. If the rollback does not replace the
+        key file, these are the current keys (`present`).
+        """
         kept = self._kept(present.path) if present.path else None
         return present if kept is None else replace(present, text=kept.read_text(errors="replace"))
 
@@ -61,8 +63,8 @@ class RollbackKeyFile:
 def plan_old_keys(
     plan: HostPlan, hosts: Mapping[str, HostKeys], saved: Callable[[], Iterable[str]]
 ) -> dict[str, KeyPlan] | None:
-    """Plan the encryption keys that each of `hosts` needs to read the data from before the finished recovery `plan`.
-    Returns None if that data is missing or corrupt.
+    """Plan the encryption keys needed to roll back a finished recovery (`plan`). Each of `hosts` must be able to read
+    the data from before the recovery. Returns None if that data is missing or corrupt.
     """
     texts = [keys.text for keys in hosts.values()]
     try:

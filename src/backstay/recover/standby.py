@@ -1,9 +1,12 @@
 """Standby mode, in which this host's control plane is stopped while its cluster is recovered on another host.
 
-The manifests are moved to a directory next to the kubelet's, and the data stays in place. The host later creates a
-cluster (`--from`) or joins one (`--join`), and that plan takes over the manifests. `--rollback` restarts the control
-plane unchanged. A member of a recovered cluster can restart in two ways: `--resume` uses its current data, and
-`--rollback --before ID` uses the data from before that recovery.
+The static pod manifests are moved to a directory next to the kubelet's manifest directory, and etcd's data stays in
+place. There are several ways to leave standby:
+
+* `--from` creates a cluster and `--join` joins one. The new plan takes over the moved manifests.
+* `--rollback` restarts the control plane unchanged.
+* `--resume` restarts a member of a recovered cluster with its current data.
+* `--rollback --before ID` restarts such a member with the data from before that recovery.
 """
 
 from collections.abc import Iterable
@@ -40,14 +43,14 @@ from backstay.verdict.state import FIRST_REVISION
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StandByPlan(HostPlan):
-    """The plan for putting this host on standby.
+    """The plan for putting this host on standby, which keeps its etcd stopped during a recovery.
 
-    If the host is leaving its cluster permanently, `leaving` is the ID of its member, which is removed through the
-    members at `endpoints`.
-
-    `left` lists duplicate manifests that an earlier recovery moved aside. They are not restored because the kubelet
-    would run them too and start a second etcd. `founder` is the host that may create the new cluster, or "" if the user
-    did not specify one. `is_founding` is true if this host has already started creating the cluster and may continue.
+    * `founder`: the host that may create the new cluster, or "" if the user did not specify one.
+    * `is_founding`: whether this host has already started creating the cluster and may continue.
+    * `leaving`: the ID of this host's member, if the host is leaving its cluster permanently.
+    * `endpoints`: the members to contact in order to remove that member.
+    * `left`: duplicate manifests that an earlier recovery moved aside. They are not moved back, because the kubelet
+      would run them too and start a second etcd.
     """
 
     founder: str = ""
@@ -82,11 +85,12 @@ def plan_stand_by(
     *,
     is_founding: bool = False,
 ) -> StandByPlan:
-    """Create the plan for putting this host on standby. If an earlier recovery moved manifests to `aside`, the plan
-    reuses that directory.
+    """Create the plan for putting this host on standby, which keeps its etcd stopped. If an earlier recovery moved the
+    static pod manifests to the directory `aside`, the plan reuses that directory.
 
     `recovered` is the ID of the recovery in which this host became a member of its current cluster, or "" if there is
-    none. See `StandByPlan` for `founder` and `is_founding`.
+    none. `founder` is the host that may create the new cluster, and `is_founding` is true if this host has already
+    started to create it (see `StandByPlan`).
     """
     host = of_host(facts, began, host_root, aside)
     return StandByPlan(
@@ -127,11 +131,11 @@ def _copies_in(aside: Path, facts: HostFacts) -> tuple[str, ...]:
 
 
 def stop_order_warning(facts: HostFacts, clock: Clock) -> str:
-    """Return a warning if the local member is running and may be the last one with data, otherwise "".
+    """Return a warning if the local member is running and may be the last member that has data. Otherwise, return "".
 
-    A single host cannot distinguish a dead member from a wiped one that keeps restarting, so the operator must stop the
-    members in the order defined by `stop_order`. A member that is serving requests cannot be the last one, because a
-    majority has its data.
+    One host cannot determine whether another member is dead, or has been wiped and keeps restarting. Wiped members
+    could form an empty cluster, so the operator must stop the members in the order defined by `stop_order`. No warning
+    is needed if the local member is serving requests, because a majority of the members then has its data.
     """
     own, etcd = stored(facts.data_directory), facts.etcd
     if len(own.members) < 3 or own.revision <= FIRST_REVISION or not is_locked(facts.data_directory / "member/snap/db"):
@@ -167,7 +171,9 @@ def _rollback_notice(recovered: str, founder: str) -> str:
 
 
 def line_with_vote(survivor: Survivor, plan: StandByPlan) -> Survivor:
-    """Return the summary of a host on standby, with its vote for the founding member added."""
+    """Return the summary of a host on standby, extended with the host's vote on which member should bootstrap the
+    recovered cluster.
+    """
     if plan.is_founding:
         state = RECOVERING
     elif plan.founder:
@@ -178,17 +184,17 @@ def line_with_vote(survivor: Survivor, plan: StandByPlan) -> Survivor:
 
 
 def later_than(seen: Iterable[Survivor], began: datetime) -> datetime:
-    """Return the start time for a new plan: `began`, or a later time if a host in `seen` reports the same or a later
-    time.
+    """Choose a start time that makes a new plan the most recent one, even if the hosts' clocks differ.
 
-    This ensures that the new plan is treated as the most recent even if the hosts' clocks differ.
+    This is normally `began`. If a host in `seen` reports that time or a later one, the result is one second after the
+    latest reported time.
     """
     return max([began, *(datetime.fromtimestamp(seconds_of(survivor.at) + 1, UTC) for survivor in seen if survivor.at)])
 
 
 def refuse_unknown_founder(founder: str, facts: HostFacts, remembered: Iterable[Member]) -> None:
-    """Raise `Usage` if `founder` is not one of the members listed in this host's files or backups. The check is skipped
-    if the files do not list any other member.
+    """Raise `Usage` if the member chosen to start the recovered cluster (`founder`) is not listed in this host's files
+    or backups. The check is skipped if the files list only this host's member.
     """
     names = {name_of(member) for member in known_members(facts.etcd, members_on_disk(facts.etcd))}
     names.add(facts.cluster_name)
@@ -201,11 +207,11 @@ def refuse_unknown_founder(founder: str, facts: HostFacts, remembered: Iterable[
 
 
 def refuse_unable_to_join(founder: str, facts: HostFacts, host: Host, clock: Clock) -> None:
-    """Raise `StartPrevented` if the local member is serving requests and would be unable to join `founder` after the
-    recovery.
+    """Refuse to stop a working member that could not rejoin the recovered cluster. Raise `StartPrevented` if the local
+    member is serving requests and would be unable to join `founder`, the recovered cluster's first member.
 
-    If the member is not serving requests, this host may always vote for `founder`, so that the cluster can be recovered
-    before this host is repaired.
+    A member that is not serving requests is never refused. Its host can then vote for `founder` to bootstrap the
+    cluster, so the recovery does not have to wait until this host is repaired.
     """
     etcd = facts.etcd
     listed = (member for member in known_members(etcd, members_on_disk(etcd)) if name_of(member) == founder)

@@ -27,8 +27,8 @@ class State(Enum):
     FINISHED = auto()
     ROLLING_BACK = auto()
     OLD_DATA_BACK = auto()
-    """The rollback has moved the old directories back. From this point on, the directory names no longer show how far
-    the rollback has progressed.
+    """The rollback has moved the old data directories back into place. The state has to be recorded because, after this
+    step, the rollback's progress can no longer be inferred from the directory names.
     """
     ROLLED_BACK = auto()
 
@@ -36,7 +36,9 @@ class State(Enum):
     STANDING_BY = auto()
     LEAVING_STANDBY = auto()
     STARTED_AGAIN = auto()
-    """The host has left standby, and the preceding recovery is the current one again."""
+    """The host has been restarted after being on standby. The recovery that preceded the standby counts as its current
+    recovery again.
+    """
 
 
 class Event(StrEnum):
@@ -70,7 +72,9 @@ TRANSITIONS: Mapping[tuple[State, Event], State] = {
 UNFINISHED = frozenset({State.RUNNING, State.ROLLING_BACK, State.OLD_DATA_BACK})
 """The states in which the data directory may be only partly swapped, so a new recovery must not start."""
 ON_STANDBY = frozenset({State.STOPPING, State.STANDING_BY, State.LEAVING_STANDBY})
-"""The states in which the control plane is stopped and the next plan takes over its manifests."""
+"""The states in which the control plane is stopped. The next recovery plan becomes responsible for the stopped
+components' manifests.
+"""
 IN_ROLLBACK = frozenset({State.ROLLING_BACK, State.OLD_DATA_BACK, State.LEAVING_STANDBY})
 """The states in which a rollback is in progress, so the plan can no longer be resumed."""
 

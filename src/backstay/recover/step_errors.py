@@ -44,8 +44,10 @@ def add_last_error(problem: errors.BackstayError, logged: str) -> None:
 def record_failure(
     journal: RecoveryJournal, step: str, host: Host, clock: Clock, *, has_driver: bool
 ) -> Iterator[None]:
-    """Wrap a recovery step, recording any failure in the journal and adding advice on how to continue. If `has_driver`
-    is true, that advice is left to the multi-host command.
+    """Wrap a recovery step so that any failure is recorded in the journal and the error explains how to continue.
+
+    `has_driver` is true if a multi-host command is running the step. That command then provides the advice on how to
+    continue.
     """
     began = clock.now()
     try:
@@ -62,7 +64,8 @@ def record_failure(
         _add_failure(journal, step, problem)
         if has_driver:
             raise
-        # Resuming may be unsafe here, and the error already explains when it is safe.
+        # Do not suggest resuming while members are running, because that may be unsafe. The error already explains when
+        # it is safe to resume.
         if isinstance(problem, errors.MembersRunning):
             problem.next_step += advice("; to roll back, run `backstay recover --rollback`")
         elif not isinstance(problem, (*_NEED_ROLLBACK, *_FINAL)):

@@ -1,8 +1,8 @@
-"""Reads votes for the founding member: this host's vote from its journals, and other hosts' votes from the summary
-lines that `recover` printed on them.
+"""Reads the hosts' votes on which host creates the recovered cluster. This host's vote comes from its journals. The
+other hosts' votes come from the summary lines that `recover` printed on those hosts.
 
-`first_member` compares the votes. A host writes its vote to its standby journal before printing the summary line, so
-the vote survives a crash or a reboot.
+The `first_member` module compares the votes. A host writes its vote to its standby journal before printing the summary
+line, so the vote survives a crash or a reboot.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -31,10 +31,11 @@ from backstay.runtime.clock import Clock
 
 
 def voter_of(host: Host, name: str, data_directory: Path | None = None) -> Voter:
-    """Return the voting state of the member `name`, derived from this host's journals.
+    """Read from this host's recovery journals when the member `name` last voted, and for which host. The vote selects
+    the host that creates the recovered cluster.
 
-    `data_directory` distinguishes it from other etcd instances on the host. Raises `FormatInvalid` if a journal cannot
-    be parsed.
+    `data_directory` selects the member if the host has several etcd instances. Raises `FormatInvalid` if a journal
+    cannot be parsed.
     """
     voter = Voter(name)
     for path in journal_lines.paths(host.path(journal_lines.DIRECTORY)):
@@ -49,8 +50,8 @@ def voter_of(host: Host, name: str, data_directory: Path | None = None) -> Voter
 
 @dataclass(frozen=True, slots=True)
 class Answers:
-    """The information that can release this host from its vote for a founding member: the summary lines printed by
-    other hosts, and the names of permanently lost hosts.
+    """The information that can cancel this host's vote on which member creates the new cluster. It consists of the
+    summary lines printed by other hosts (`seen`) and the names of permanently lost hosts (`gone`).
     """
 
     seen: tuple[Survivor, ...] = ()
@@ -61,10 +62,11 @@ NO_ANSWERS = Answers()
 
 
 def refuse_waiting(host: Host, name: str, data_directory: Path, answers: Answers, clock: Clock) -> None:
-    """Raise `HostBound` unless this host, whose member is `name`, is free to restart or to vote for another host.
+    """Raise `HostBound` if this host is still bound by its vote for the host that bootstraps the cluster, so that it
+    may not restart or vote for another host. `name` is this host's member name.
 
-    Other hosts' summary lines are considered only if this host has data, because their member IDs are checked against
-    that data.
+    The summary lines that `recover` printed on other hosts are considered only if this host has etcd data, because the
+    member IDs in those lines must be checked against that data.
     """
     known = stored(data_directory)
     votes = votes_of(answers.seen, known) if known.ids else ()
@@ -72,7 +74,8 @@ def refuse_waiting(host: Host, name: str, data_directory: Path, answers: Answers
 
 
 def line_with_answer(survivor: Survivor, voter: Voter) -> Survivor:
-    """Add a timestamp to this host's summary line, to show when it gave up the votes that other hosts had cast for it.
+    """Add a timestamp to the summary line that `recover` prints for this host. The timestamp shows when this host gave
+    up the votes with which other hosts had chosen it to bootstrap the cluster.
 
     The line is unchanged if this host is voting for another host or has never voted.
     """
@@ -82,11 +85,13 @@ def line_with_answer(survivor: Survivor, voter: Voter) -> Survivor:
 
 
 def votes_of(survivors: Iterable[Survivor], known: PresentStore) -> tuple[Vote, ...]:
-    """Extract the votes from the hosts' summary lines. If a host's member ID has never appeared in the local data
-    `known`, that host belongs to a newer cluster.
+    """Return each host's vote on which host should create the recovered cluster. The votes are read from the summary
+    lines that `recover` printed on the hosts.
 
-    A host that is not voting for another host may list itself as the founding member, as a response to the hosts that
-    voted for it.
+    A host that is not voting for another host may name itself, in response to the hosts that voted for it.
+
+    `known` is this host's etcd data. If another host's member ID has never appeared in that data, the other host
+    already belongs to a newer cluster.
     """
     return tuple(
         Vote(
@@ -101,7 +106,9 @@ def votes_of(survivors: Iterable[Survivor], known: PresentStore) -> tuple[Vote, 
 
 
 def refuse_bound(voter: Voter, votes: Collection[Vote], gone: Collection[str], now: int) -> None:
-    """Raise `HostBound` if another host may still use this host's vote to create the new cluster."""
+    """Raise `HostBound` if this host has agreed that another host will create the new cluster, and that host may still
+    act on the agreement.
+    """
     founder = bound_to(voter, votes, gone, now)
     if not founder:
         return
@@ -133,16 +140,20 @@ def seconds_of(identifier: str) -> int:
 
 
 def _after(voter: Voter, lines: Sequence[Mapping[str, Any]]) -> Voter:
-    """Return `voter` updated with the vote or recovery recorded in the journal `lines`."""
+    """Return this host's voting state after applying one recovery journal. The journal's `lines` record either a vote
+    for the host that should bootstrap the cluster, or a recovery on this host.
+    """
     plan = lines[0]["plan"]
     state = state_of(lines)
     at = seconds_of(plan["id"])
     steps = {(line["kind"], line.get("step")) for line in lines}
     if task_of(lines) is Task.STAND_BY:
-        if ("done", "look") not in steps:  # This host has not printed its vote, so no other host can use it.
+        # This host has not yet printed its choice of which host creates the cluster, so no other host can be relying
+        # on that choice.
+        if ("done", "look") not in steps:
             return voter
         founder = plan.get("founder", "")  # Earlier releases did not write this field.
-        if founder == voter.name:  # This host voted for itself, so no other host can use the vote.
+        if founder == voter.name:  # A host's vote for itself cannot be used by another host.
             return replace(voter, founder="")
         return Voter(
             name=voter.name,
@@ -152,7 +163,8 @@ def _after(voter: Voter, lines: Sequence[Mapping[str, Any]]) -> Voter:
         )
     if ("began", ETCD) not in steps:
         return voter
-    # This host has started etcd in a new cluster, which invalidates its previous vote.
+    # This host has started etcd in a new cluster, so its earlier vote on which host should create the cluster no longer
+    # applies.
     return Voter(voter.name, at, is_open=voter.is_open and state is State.ROLLED_BACK)
 
 

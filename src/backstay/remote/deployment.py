@@ -44,8 +44,8 @@ class HostPlan:
     """The repositories whose credentials are changing. The host must test the new credentials first."""
     stopped_units: tuple[str, ...]
     is_unconfirmed: bool
-    """Whether a backup must be taken to confirm that the setup works, because the last backup failed or a repository is
-    unreachable.
+    """Whether the deployment must take a backup to confirm that the setup works. This is required if the last backup
+    failed or a repository is unreachable.
     """
     is_unfinished: bool = False
     """Whether an earlier deployment was interrupted, in which case the running units may not be using the installed files."""
@@ -53,8 +53,8 @@ class HostPlan:
     admit: tuple[str, ...] = ()
     """The repositories that do not yet trust this host's signing key."""
     hold: tuple[str, ...] = ()
-    """The repositories whose latest backup needs a retention hold. No host has a record of that backup, so none could
-    detect data loss since it was taken.
+    """The repositories whose latest backup needs a retention hold. No host has a record of that backup to compare with,
+    so any data loss since it was taken would go undetected.
     """
 
     @property
@@ -154,7 +154,7 @@ def store_repository(session: Session, setup: Setup, name: str, documents: Mappi
 
 
 def create_key(session: Session, setup: Setup, name: str) -> SigningRequest:
-    """Create the signing key that this host will use once the repository `name` trusts it."""
+    """Create a signing key for this host. The host starts using the key once the repository `name` has been told to trust it."""
     key, documents = _installation(session, setup).repositories.create_key(name)
     return SigningRequest(key=key, documents=documents)
 

@@ -72,7 +72,7 @@ API_SERVER_ONLY, EMPTY, UNKNOWN = "API server only", "empty host", "unknown"
 
 _NOT_SERVING = (RUNS, DOWN, EMPTY)
 _OF_THE_NETWORK = (quorum.lost.cause, network.blocked.cause)
-"""The causes that a running member reports when its only problem is that it cannot reach the other members."""
+"""The diagnoses that a running member receives when its only problem is that it cannot reach the other members."""
 _ONLY_SYMPTOMS = (
     *(NONE, quorum.slow.cause, CHECKS_UNFINISHED.code),
     *(*_OF_THE_NETWORK, stalls.unstable.cause, NOT_HEALTHY.code),
@@ -136,7 +136,9 @@ class ClusterDiagnosis:
     hosts: tuple[HostDiagnosis, ...]
     background: Background = field(default_factory=Background)
     fault: Fault | None = None
-    """The position of the cause in the dependency chain, if a single host identified it."""
+    """Where the root cause lies in the chain of dependencies from kubectl down to etcd's disk. Set only if a single
+    host identified the cause.
+    """
 
     @property
     def sheet(self) -> FactSheet:
@@ -292,7 +294,8 @@ def conclude(rows: Sequence[HostDiagnosis], hosts_option: Command, unfinished: U
     members = (replace(row.seen, unfinished=unfinished or row.seen.unfinished) for row in rows if row.seen is not None)
     state = ClusterState(members=tuple(members))
     answer = partial(ClusterDiagnosis, severity=Severity.ERROR, hosts=tuple(rows))
-    # Unreachable hosts are reported before any other problem, so they can be ignored in this assessment.
+    # Assess the cluster as if the unreachable hosts did not exist. This does not hide them, because they are reported
+    # before any other problem.
     match verdict := verdicts.if_missing_are_gone(decide(state)):
         case verdicts.Finish(begun):
             option = Command(" --rollback" if unfinished is Unfinished.ROLLBACK else " --resume")
@@ -335,8 +338,8 @@ def with_stalls(
     command_for: Callable[[HostDiagnosis, DiagnosedCause], str],
     skipped: Sequence[str] = (),
 ) -> ClusterDiagnosis:
-    """Add the reasons why the cluster is slow or unstable to the rows of the affected members, without side effects.
-    `command_for` returns a command that shows more detail.
+    """Return a copy of `diagnosis` that explains why the cluster is slow or unstable. Each reason is added to the row
+    of the affected member. The callback `command_for` returns a command that shows more detail.
     """
     views = sorted(
         ((one, row.host) for row in diagnosis.hosts for one in row.vitals), key=lambda view: view[0].is_local
@@ -382,8 +385,9 @@ def with_stalls(
 
 
 def _is_cause(delay: Fault, answer: HostDiagnosis | ClusterDiagnosis, timeouts: Collection[str]) -> bool:
-    """Check whether `delay` is the root cause of the problem diagnosed so far in `answer`. The causes listed in
-    `timeouts` are treated as timeouts, which a delay can explain.
+    """Check whether slowness (`delay`) is the root cause of the problem in the current diagnosis (`answer`).
+
+    Slowness can only explain a timeout. `timeouts` lists the diagnosed causes to treat as timeouts.
     """
     fault = answer.fault or Fault(link=Link.QUORUM, role=Role.CAUSE)
     if answer.cause in timeouts:
@@ -392,8 +396,9 @@ def _is_cause(delay: Fault, answer: HostDiagnosis | ClusterDiagnosis, timeouts: 
 
 
 def _explained_by(diagnosed: DiagnosedCause, diagnosis: ClusterDiagnosis, *, are_all_up: bool) -> set[str]:
-    """Return the causes that a single host may report but that are really timeouts caused by `diagnosed`. `are_all_up`
-    means that the problem was observed while all members were running.
+    """Return the causes that the cluster-wide cause `diagnosed` explains. A single host may report one of them,
+    although it has really just seen a timeout. `are_all_up` is true if the problem was observed while all members were
+    running.
     """
     explained = {NONE}
     if are_all_up and (diagnosed.cause is Cause.PROCESS or diagnosed.sign is Sign.OPEN_FILES):
@@ -404,8 +409,9 @@ def _explained_by(diagnosed: DiagnosedCause, diagnosis: ClusterDiagnosis, *, are
 
 
 def _own_links(row: HostDiagnosis) -> tuple[LinkState, ...]:
-    """Return the host's dependency chain, marking its member as healthy if its only problem is that another member is
-    unreachable. The other member's host reports that problem in more detail.
+    """Return the state of each layer that `doctor` checked on the host. If the host's member has no problem except that
+    another member is unreachable, show it as healthy. The unreachable member's host reports that problem in more
+    detail.
     """
     if row.state != SERVES or row.cause != quorum.unreachable.cause:
         return row.links
@@ -413,8 +419,9 @@ def _own_links(row: HostDiagnosis) -> tuple[LinkState, ...]:
 
 
 def _behind_lossy_link(rows: Sequence[HostDiagnosis]) -> HostDiagnosis | None:
-    """Return the host with packet loss on the most connections, unless some host has found a different cause. Packet
-    loss can be mistaken for a firewall.
+    """Return the host that has packet loss on the most connections, or None if any host has found a different cause.
+
+    Packet loss is checked for because its symptoms can be mistaken for a firewall.
     """
     causes = [row for row in rows if row.cause not in _ONLY_SYMPTOMS]
     if any(row.cause != network.lossy.cause for row in causes):
@@ -478,7 +485,7 @@ def _by_rows(
         return answer(next_command=suggest(OWN, "backstay doctor {} --fix --cause {}", hosts_option, first.cause))
     if (
         isinstance(verdict, verdicts.Reconnect) and first.cause in _OF_THE_NETWORK
-    ):  # The host's own advice would be to start the other members.
+    ):  # Override the host's own advice, which would be to start the other members.
         task = (
             f"{OPEN_THE_PORTS}. If they are already open, check the etcd log on {first.host} for the cause of the "
             "connection failure"
@@ -511,8 +518,10 @@ def _before_recovery(rows: Sequence[HostDiagnosis], verdict: verdicts.SettledVer
 
 
 def _row_with_cause(rows: Sequence[HostDiagnosis], concerned: Collection[str]) -> HostDiagnosis:
-    """Return the row of the host that has the root cause. If several hosts have a problem in the same layer of the
-    dependency chain, prefer the hosts in `concerned`. Among those, prefer the host with the least disruptive fix.
+    """Return the diagnosis of the host that has the root cause.
+
+    Several hosts may have a problem in the same layer of the request path from kubectl to the disk. In that case,
+    prefer the hosts listed in `concerned`, and then the host with the least disruptive fix.
     """
 
     def order(row: HostDiagnosis) -> tuple[int, ...]:
@@ -538,12 +547,14 @@ def _fault_in_cluster(row: HostDiagnosis, *, is_member_down: bool) -> Fault:
         return Fault(link=Link.HOST, role=Role.TIMEOUT)
     if fault.role not in (Role.CAUSE, Role.SYMPTOM) or fault.link < Link.QUORUM:
         return fault
-    # This host's problem cannot be the reason that the other member is down.
+    # This host is serving requests while another member is down. Its own problem cannot have caused that outage, so
+    # treat it only as a risk.
     if row.state == SERVES and is_member_down:
         return replace(fault, role=Role.RISK)
     if row.cause in _ONLY_SYMPTOMS or row.cause == quorum.unreachable.cause:
         return replace(fault, role=Role.SYMPTOM)
-    # A host that needs data from the other hosts cannot be repaired before they are.
+    # A host that needs data from the other hosts cannot be repaired until they are. Rank its fault no deeper than the
+    # member layer, so that their process and host faults come first.
     return Fault(link=min(fault.link, Link.MEMBER) if row.needs_other_hosts else fault.link, role=Role.CAUSE)
 
 
@@ -571,10 +582,12 @@ def _with_links(rows: Sequence[HostDiagnosis], hosts: Hosts, data_dir: Path | No
 
 
 def _member_of(host: str, facts: Facts, diagnosis: Diagnosis, *, needs_other_hosts: bool) -> MemberState:
-    """Return the state of this host's member for the cluster assessment, including the cause that `doctor` found here.
+    """Return the state of this host's member for the cluster-wide diagnosis, including the cause that `doctor` found on
+    this host.
 
-    The hosts' hashes cannot be compared because each host hashes a different revision. If this host found a hash
-    mismatch, it is therefore recorded as a history break on its member.
+    The member's hash is omitted, because each host hashes a different revision and the results cannot be compared. If
+    this host found a hash mismatch itself, the mismatch is recorded on its member as a history break (evidence of data
+    loss).
     """
     member, cause = replace(state_of(facts).members[0], host=host, hash=None), diagnosis.cause
     if member.serves:
@@ -588,8 +601,8 @@ def _member_of(host: str, facts: Facts, diagnosis: Diagnosis, *, needs_other_hos
 
 
 def _unfinished_on(session: Session, facts: Facts, diagnosis: Diagnosis) -> Unfinished | None:
-    """Return the unfinished work in the host's own recovery journal, or None if there is none or another problem must
-    be fixed first.
+    """Return the operation (recovery, join or rollback) that the host's own journal shows as unfinished. Return None if
+    there is no such operation, or if another problem must be fixed first.
     """
     if diagnosis.cause != recovery_open.cause or facts.open_recovery not in ("--resume", "--rollback"):
         return None

@@ -50,7 +50,9 @@ class Hosts:
     def run[Result](
         self, work: Callable[[RemoteHost], Result], names: Iterable[str] | None = None
     ) -> dict[str, Result]:
-        """Run `work` like `attempt`, but raise the first error once all hosts have responded."""
+        """Run `work` concurrently on the hosts and return each host's result. Unlike `attempt`, raise the first error
+        instead of returning it, but only after all hosts have responded.
+        """
         results = {}
         for name, result in self.attempt(work, names).items():
             if isinstance(result, BackstayError):

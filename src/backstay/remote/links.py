@@ -49,8 +49,11 @@ def find_blocked_links(
 def blocked_link(
     host: str, urls: Sequence[str], from_afar: Mapping[str, Attempt], from_itself: Mapping[str, Attempt]
 ) -> BlockedLink | None:
-    """Return a blocked link to the member on `host`, or None. The link is blocked if, for each of `urls`, a connection
-    from another host (`from_afar`) got less far than one from `host` itself.
+    """Detect whether connections from another host to the member on `host` are blocked. Return the blocked link, or
+    None.
+
+    Each of `urls` is tried both from the other host (`from_afar`) and from the member's own host (`from_itself`). The
+    link is blocked if the remote attempt always failed at an earlier stage than the local attempt reached.
     """
     tried = [url for url in urls if url in from_afar and url in from_itself]
     if not tried or any(from_afar[url].reach >= from_itself[url].reach for url in tried):

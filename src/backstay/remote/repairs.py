@@ -33,8 +33,8 @@ class RepairRequest:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostRepair:
-    """The repair planned for one host. `state` and `proof` describe the result once the host has been processed;
-    `state` remains None if nothing was done.
+    """The repair planned for one host. Once the host has been processed, `state` is the outcome and `proof` is the text
+    that explains it. `state` remains None if nothing was done.
     """
 
     host: str
@@ -85,10 +85,10 @@ def plan_repair(session: Session, name: str, request: RepairRequest) -> HostRepa
 
 
 def make_repair(session: Session, confirmed: HostRepair, request: RepairRequest) -> HostRepair:
-    """Apply the confirmed repair. Runs on the remote host.
+    """Apply the repair that the operator confirmed. Runs on the remote host.
 
-    The repair is planned again and is skipped if it no longer matches the confirmed one. Repairs marked as safe are
-    exempt from this comparison, because their steps mention the current revision, which may have changed.
+    The repair is planned again first, and is skipped if the new plan differs from the confirmed one. Repairs marked as
+    safe are not compared, because their steps mention etcd's current revision, which may have changed in the meantime.
     """
     session.keep_log("repair")
     executor, plan, cause = _plan(session, request)

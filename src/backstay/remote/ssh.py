@@ -49,7 +49,9 @@ _OF_THE_CALLER = frozenset((
     errors.Usage, errors.HostRefused, errors.HostsDiffer, errors.NoEtcdFound, errors.KeyUnavailable, errors.MembersRunning,
     errors.RollbackRefused, errors.SourceUnclear,
 ))  # fmt: skip
-"""The errors that are fixed by changing the local command, not by acting on the remote host."""
+"""The errors that the user fixes by changing the command that they ran locally, rather than by doing something on the
+remote host.
+"""
 _LOGIN_SECONDS = 300.0
 _EXIT_SECONDS = 5.0
 _KEPT_BYTES = 2000
@@ -120,7 +122,8 @@ class RemoteHost(Closing):
         """Run `function` on the host and return its result. Remote errors are re-raised with the host's name, and
         `HostUnreachable` is raised if the connection closes.
         """
-        # The host runs an older build with the same version number, which would accept secrets only unencrypted.
+        # A host without an encryption key runs an older build that has the same version number. That build only accepts
+        # unencrypted secrets, so do not call it.
         if not self._host_key:
             raise self._other_version(f"an earlier build of backstay {backstay.__version__}")
         encrypted = self._cipher.encrypt(to_json(arguments), self._host_key)

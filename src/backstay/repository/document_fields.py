@@ -82,10 +82,10 @@ class Fields:
         return timedelta(seconds=self.number(name, highest=LONGEST_DURATION))
 
     def choice[T](self, name: str, meanings: Mapping[str, T]) -> T:
-        """Read a string field and return its value in `meanings`.
+        """Read a string field that has a fixed set of allowed values, and return what `meanings` maps it to.
 
-        An unknown string raises `RepositoryNewer`. It is not treated as corruption, because a repair would then discard
-        a file that a newer release has written.
+        An unknown string may come from a newer backstay release, so it raises `RepositoryNewer`. If it were reported as
+        corruption, a repair would discard the file that the newer release wrote.
         """
         word = self.text(name)
         if word not in meanings:

@@ -160,8 +160,8 @@ class _Part[Item]:
         seal = SealReader(self._header, "", self._key, _NAME)
         for number, (offset, length) in enumerate(self._frames):
             self._file.seek(offset)
-            # Do not assign the encrypted frame to a variable, because every part would then keep one in memory during
-            # the merge.
+            # Do not assign the encrypted frame to a variable. All sorted parts are read at the same time during the
+            # merge, so each of them would keep an extra frame in memory.
             yield from self._packing.decode(unpack(seal.open(number, self._file.read(length)[4:]), _NAME))
 
     def _put(self, seal: SealWriter, batch: list[Item], offset: int) -> int:

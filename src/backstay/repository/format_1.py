@@ -23,13 +23,15 @@ type Values = Mapping[str, Any]
 # Trust documents
 
 _TRUST_WITH_ROLES = 2
-"""The `format` value of a trust document that has the `only_backs_up` field. Unlike a real format 2 document, it has no
-`features` field.
+"""The `format` value of a format 1 trust document that has the `only_backs_up` field. Although the value is 2, such a
+document differs from a real format 2 document in that it has no `features` field.
 """
 
 
 def is_trust_with_roles(values: Values) -> bool:
-    """Check whether a trust document is in format 1 even though its `format` field is 2."""
+    """Check whether a trust document has `format` set to 2 but is really in format 1. Such a document is recognised by
+    its missing `features` field.
+    """
     return values.get("format") == _TRUST_WITH_ROLES and "features" not in values
 
 
@@ -61,7 +63,9 @@ _OUTCOMES = (
 
 
 def decode_salt(salt: bytes) -> PublicFacts:
-    """Decode the metadata embedded in a salt. A part with an invalid checksum is treated as random bytes and ignored."""
+    """Decode the check results that repository format 1 embeds in a salt. If part of the salt has an invalid checksum,
+    that part is assumed to be ordinary random bytes and is ignored.
+    """
     return PublicFacts(comparison=_decode_comparison(salt), assessment=_decode_assessment(salt))
 
 
@@ -111,43 +115,49 @@ def decode_entry(stored: Values) -> Values:
     return values
 
 
-# Retention holds: information encoded in the ID and the reason
+# Information that is encoded in the ID and reason text of a retention hold
 
 _RECOVERED = "the cluster was recovered as member "
 
 
 def _break_hold_id(digits: str) -> str:
-    """Return the ID of a retention hold for a history break: the first eight `digits` followed by their hash."""
+    """Build an ID that identifies a retention hold as caused by data loss (a history break). The ID is the first eight
+    characters of `digits`, followed by eight hex digits of a hash derived from them.
+    """
     head = digits[:8]
     return head + hashlib.sha256(f"break{head}".encode()).hexdigest()[:8]
 
 
 def is_break_hold(hold_id: str) -> bool:
-    """Check whether `hold_id` identifies a retention hold for a history break."""
+    """Check whether `hold_id` identifies a retention hold that was placed because etcd may have lost data (a history break)."""
     return hold_id == _break_hold_id(hold_id)
 
 
 def break_kind(hold_id: str, reason: str) -> BreakKind | None:
-    """Return the kind of history break for which a retention hold was set, or None if the hold has another purpose."""
+    """Return the kind of data loss (history break) that caused a retention hold, or None if the hold was set for
+    another reason.
+    """
     return decode_hold_reason(reason) if is_break_hold(hold_id) else None
 
 
 def repeated_hold_id(original: str, point: str) -> str:
-    """Return the ID of the retention hold that extends the hold `original` to the backup `point`."""
+    """Return the ID for a new retention hold that extends an existing hold (`original`) to cover another backup (`point`)."""
     digits = hashlib.sha256(f"{original} {point}".encode()).hexdigest()[:16]
     return _break_hold_id(digits) if is_break_hold(original) else digits
 
 
 def decode_recovery(reason: str) -> str:
-    """Extract the member ID from the reason that a recovery recorded when releasing a hold. Returns "" for any other reason."""
+    """Extract the member ID from the reason text that a recovery writes when it removes a retention hold. Returns "" if
+    the text was not written by a recovery.
+    """
     return reason.removeprefix(_RECOVERED) if reason.startswith(_RECOVERED) else ""
 
 
-# Releases (notes that allow backups to expire): information encoded in the reason
+# Information encoded in the reason text of a release (a note that allows backups to expire)
 
 ACCEPTED = "accepted in all repositories: "
-"""The prefix of a release reason that is followed by an `Acceptance` in JSON. The lines in a host's `accepted-losses`
-file have the same format.
+"""The prefix of the reason in a release note that records an acknowledged data loss. It is followed by an `Acceptance`
+in JSON. The lines in a host's `accepted-losses` file have the same format.
 """
 _KEYS_BACK = {
     "most_keys_back": "most deleted keys are back after the hold ",
@@ -156,13 +166,15 @@ _KEYS_BACK = {
 
 
 def decode_release(stored: Values) -> Values:
-    """Translate a release, a signed note that allows backups to expire, into the fields of format 2. The caller validates them."""
+    """Convert a release record from format 1 to the fields of format 2. A release record is a signed note that allows
+    backups to expire. The caller validates the fields.
+    """
     reason = str(stored.get("reason"))
     for name, sentence in _KEYS_BACK.items():
         if reason.startswith(sentence):
             return {**stored, "reason": "", name: reason.removeprefix(sentence)}
     if reason.startswith(ACCEPTED + "{"):
-        # If the JSON is invalid, the reason is free text entered by a user.
+        # If the rest is not valid JSON, a user typed this reason as free text, so leave it unchanged.
         with suppress(ValueError, RecursionError):
             return {**stored, "reason": "", "accepted": json.loads(reason.removeprefix(ACCEPTED))}
     return stored

@@ -8,7 +8,7 @@ from backstay.repository import object_names
 
 
 class ManifestRange(NamedTuple):
-    """The manifests of a lineage from `first` to `last`, inclusive."""
+    """A range of manifests in one lineage (chain of backups), numbered from `first` to `last` inclusive."""
 
     lineage: str
     first: int
@@ -27,7 +27,7 @@ class Losses:
 
     manifests: tuple[ManifestRange, ...] = ()
     files: frozenset[str] = frozenset()
-    """The names of the lost data files and retention holds."""
+    """The names of the lost files, which are data files or files that record a retention hold."""
     slots: Mapping[str, str] = field(default_factory=dict)
     """The SHA-256 of each replacement key slot, indexed by name. A slot is replaced if it was lost or its key was rotated."""
     archives: frozenset[str] = frozenset()

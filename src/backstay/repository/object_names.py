@@ -1,4 +1,4 @@
-"""Build and parse the names of repository objects (docs/formats/repository.md, section 2).
+"""Build and parse the names of the files in a repository (docs/formats/repository.md, section 2). For example:
 
 backstay.json
 trust/0000000000000001

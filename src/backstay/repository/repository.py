@@ -63,8 +63,8 @@ class Founding:
     other_roots: tuple[str, ...] = ()
     """The public root keys of other repositories that this repository also accepts."""
     has_replaced_root: bool = False
-    """Whether `root` has replaced an earlier root key in the other repositories of this installation. If so, the new
-    repository's trust documents also record the replacement.
+    """Whether the root key of this installation's other repositories has been replaced, with `root` as the new key. If
+    so, the new repository records the same replacement in its signed list of trusted keys.
     """
 
 
@@ -94,7 +94,7 @@ class Repository:
         """An optional cache that makes `read_documents` read each document only once. Enable it only for short operations."""
         self.damage_reports = DamageReports(store)
         self.losses: Losses | None = None
-        """The files written off as lost, or None until `written_off` has loaded them."""
+        """The files that have been declared permanently lost. None until they are loaded by `written_off`."""
         self.unchecked: tuple[str, ...] = ()
         """Descriptions of the checks that had to be skipped. Checks are skipped when the recovery kit is used to open a
         repository from which files are missing.
@@ -133,9 +133,10 @@ class Repository:
         return {*self.description.root, *named}.difference(self.roots)
 
     def is_signed_by(self, root: str) -> bool:
-        """Check whether the owner of this public root key created the repository or later took it over.
+        """Check whether the holder of this root key created the repository or later took it over. `root` is the public
+        key.
 
-        Being listed in the description is not sufficient, because anyone can write a description.
+        It is not enough for the repository's description file to list the key, because anyone can write such a file.
         """
         description = self.root_documents.get(object_names.DESCRIPTION)
         if (
@@ -222,8 +223,8 @@ class Repository:
             )
 
     def check_for_trust_document(self, number: int) -> None:
-        """Reload the trust documents if document `number` is newer than all those read so far. The reload is attempted
-        only once for each number.
+        """Reload the trust documents (the lists of authorised keys) if the document with the given number is newer than
+        any read so far. Each number triggers at most one reload.
         """
         if number > max(self.trust.number, self._sought):
             self._sought = number
@@ -238,8 +239,8 @@ class Repository:
         self.read_trust()
 
     def read_trust(self) -> None:
-        """Reload the trust documents. Raises `RepositoryRolledBack` if the document that was current before the reload
-        is no longer among them.
+        """Reload the trust documents, which list who may write and decrypt backups. Raises `RepositoryRolledBack` if
+        the document that was current before the reload has disappeared.
         """
         documents = dict(self.root_documents)
         history = _read_trust(self.store, self.description, documents)
@@ -271,8 +272,8 @@ class Repository:
     def read_documents[Document](
         self, listed: Sequence[str], decode: Callable[[str, bytes], Document]
     ) -> Iterator[Callable[[], Document]]:
-        """Prefetch immutable objects like `fetch_all` and decode each with `decode(name, content)`. Decoding errors are
-        not cached.
+        """Prefetch immutable objects as `fetch_all` does, and yield a function for each that returns
+        `decode(name, content)`. Only successfully decoded documents are cached.
         """
         known = {} if self.documents is None else self.documents
         unread = dict.fromkeys(name for name in listed if name not in known)
@@ -302,12 +303,14 @@ def create(
     entropy: Entropy,
     keep: Callable[[Repository], None] = lambda _: None,
 ) -> Repository:
-    """Create a repository at an empty location. The callback `keep` is called before the first write, so nothing is
-    written if it raises.
+    """Create a repository at an empty location. `backstay.json` is written last, so its presence indicates a complete
+    repository.
+
+    The callback `keep` receives the new repository before the first write. If the callback raises an error, nothing is
+    written.
 
     Raises `RepositoryExists` if the location is in use. An encrypted repository requires at least two recipients, one
-    of them offline; otherwise `RecipientsTooFew` is raised. `backstay.json` is written last, so its presence indicates
-    a complete repository.
+    of them offline; otherwise `RecipientsTooFew` is raised.
     """
     if founding.encryption is Encryption.SEALED:
         require_recipients(founding.recipients)

@@ -73,7 +73,7 @@ def _attributes(kind: type) -> tuple[_Attribute, ...]:
 def _codec(kind: Any) -> _Codec:
     if kind in _SIMPLE:
         return _SIMPLE[kind]
-    # None is never stored, so it must be the attribute's default.
+    # An optional attribute is not stored when it is None, so its default value must be None.
     if typing.get_origin(kind) in (UnionType, typing.Union):
         (present,) = set(typing.get_args(kind)) - {NoneType}
         return _codec(present)

@@ -1,5 +1,5 @@
-"""Warn the user when the newest backup may not be the right one to restore, because etcd has lost data (a history
-break) or the backup was unscheduled.
+"""Warn the user when the newest backup may not be the right one to restore. This is the case if etcd has lost data (a
+history break), or if the backup is an extra one that was taken after an incident.
 """
 
 import os
@@ -54,7 +54,9 @@ def warn_of_breaks(
 
 
 def warn_if_extra(repository: Repository, newest: Manifest, access: Access, reporter: Reporter) -> None:
-    """Warn if `newest` is an extra (unscheduled) backup from which deleted data may be missing. Storage errors are propagated."""
+    """Warn if `newest` is an extra (unscheduled) backup that may have been taken after a deletion and may therefore not
+    contain the deleted data. Storage errors are propagated.
+    """
     if extra_backups(repository, [newest]):
         deletions = read_log(access.state_directory, newest.cluster).deletions
         if warning := doubt_about_extra_backup(repository, newest, deletions):
@@ -62,8 +64,8 @@ def warn_if_extra(repository: Repository, newest: Manifest, access: Access, repo
 
 
 def warn_of_deletions(repository: Repository, state: State, access: Access, reporter: Reporter) -> None:
-    """Warn if objects are missing from the restore point `state` because they were deleted before it. Only deletions
-    that this host has recorded are considered. Storage errors are propagated.
+    """Warn if the restore point `state` was taken after a deletion and therefore does not contain the deleted objects.
+    Only deletions that this host has recorded are considered. Storage errors are propagated.
     """
     point = state.point
     if not os.path.exists(StateDirectory(access.state_directory).cluster(point.cluster).deletions):

@@ -153,7 +153,9 @@ def _stat(store: BlobStore, name: str) -> Blob | None:
 def _has_repository(store: BlobStore, name: str) -> bool:
     try:
         store.stat(f"{name}/{DESCRIPTION}")
-    except errors.BackstayError:  # Without list permission, a missing object is reported as access denied.
+    except errors.BackstayError:
+        # Catch every error, because storage reports a missing object as "access denied" if the caller may not list the
+        # bucket.
         return False
     return True
 

@@ -1,9 +1,12 @@
-"""Prevent `copy --switch` from losing a concurrent change by another command, such as a retention hold or a key
-rotation.
+"""Prevent `copy --switch` from losing a change that another command makes at the same time, such as a retention hold or
+a key rotation.
 
 Commands that modify a repository take a shared lock on this host's state directory for that repository. The switch
-takes an exclusive lock while it copies the last changes and edits backstay.toml. A command on another host cannot be
-locked out, so it checks for the forwarding note after its change instead. Scheduled runs use the run lock.
+takes an exclusive lock while it copies the last changes and edits backstay.toml. Scheduled runs use their own run lock
+instead.
+
+These locks do not affect other hosts. After making its change, a command on another host therefore checks whether the
+switch has left a note that forwards to the new location.
 """
 
 import fcntl

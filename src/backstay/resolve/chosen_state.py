@@ -42,12 +42,12 @@ class ChosenState:
     points: tuple[Manifest, ...]
     """The cluster's backups that were considered, oldest first."""
     last_sequence: int
-    """The sequence number of the newest manifest that was read in the restore point's lineage."""
+    """The highest manifest sequence number that was read in the chain of backups to which the restore point belongs."""
     unread: tuple[Omission, ...] = ()
     """Problems that may be hiding a newer restore point in this repository. The caller reports them with `report_unread`."""
     elsewhere: tuple[Omission, ...] = ()
-    """Indications that another repository may contain a newer restore point. `choose_copy` or `opened_repository` has
-    already reported them.
+    """Indications that another repository may contain a newer restore point. The caller does not need to report them,
+    because `choose_copy` or `opened_repository` has already done so.
     """
 
     @property
@@ -72,14 +72,16 @@ def choose_state(
     accepts_older: bool = True,
     accepts_damage: bool = False,
 ) -> ChosenState:
-    """Return the restore point that `at` selects, or the newest restore point if `at` is empty.
+    """Return the restore point that `at` selects, or the newest restore point if `at` is empty. If the user did not
+    specify a repository, `copies` is the result of `choose_copy`.
 
-    `copies` is the result of `choose_copy` if the user did not specify a repository. If `at` is empty and the latest
-    backup cannot be decrypted, `KeyUnavailable` is raised; with `accepts_older`, the newest readable restore point is
-    returned instead. If `accepts_damage` is set, a full backup ID is accepted even if other manifests are corrupt.
+    Two options control which problems are tolerated:
+    * `accepts_older`: if `at` is empty and the latest backup cannot be decrypted, return the newest readable restore
+      point instead of raising `KeyUnavailable`.
+    * `accepts_damage`: if `at` is a full backup ID, accept it even if other manifests are corrupt.
 
-    If `at` is empty or `latest`, this also warns about history breaks and deletions that precede the restore point.
-    Raises the same errors as `choose`.
+    If `at` is empty or `latest`, this also warns about signs of data loss (history breaks) and deletions that precede
+    the restore point. Raises the same errors as `choose`.
     """
     catalogue = read_candidates(repository, at or LATEST, cluster)
     if accepts_damage and catalogue.damage and catalogue.is_named(at):
@@ -155,8 +157,8 @@ def _newest(
 
 
 def _warn_of_mass_deletion(repository: Repository, newest: State, access: Access, reporter: Reporter) -> None:
-    """Warn if many keys were deleted between the last backup and the archived restore point. Corruption is ignored here
-    and reported when the data is read.
+    """Warn if the change archive shows that many keys were deleted between the last backup and this restore point.
+    Corruption is ignored here because it is reported later, when the data is read.
     """
     backup = newest.point
     since = Revision(facts_of(repository, backup).revision)

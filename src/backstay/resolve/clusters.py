@@ -38,7 +38,8 @@ lazy from backstay.host.manual import trusted_etcds
 lazy from backstay.recover.bootstrap.old_cluster import members_on_disk
 lazy from backstay.telemetry.details import log_detail
 
-# Use a type alias because a dataclass resolves lazy imports in its annotations, but not through an alias.
+# A dataclass would trigger the lazy import if this type appeared directly in its annotations. The type alias prevents
+# that.
 type _Installation = Installation | None
 
 _PROBE_SECONDS = 0.3
@@ -87,7 +88,7 @@ def listens(endpoint: Endpoint) -> bool:
 
 
 def reach_and_report(connection: ConnectionSettings, reporter: Reporter, *, root: Path | None = None) -> Reached:
-    """Select the connection options like `reach`, and report where they came from."""
+    """Select the options for connecting to etcd (see `reach`), and report where they came from."""
     for remark in connection.remarks:
         reporter.warn(remark)
     reached = reach(connection, root=root)
@@ -214,7 +215,9 @@ def _use_default_endpoint(
 
 
 def _use_running_process(connection: ConnectionSettings, discovery: Discovery, root: Path) -> Reached | None:
-    """Use a manually started etcd process, as `doctor` and `recover` do. Raises `InstallationUnclear` if there are several."""
+    """Fall back to a manually started etcd process on this host, as `doctor` and `recover` do. Raises
+    `InstallationUnclear` if several such processes are running.
+    """
     if discovery.server is not None or discovery.findings:
         return None
     running = [found.etcd for found in trusted_etcds(LocalHost(root))]

@@ -35,11 +35,13 @@ class ConfiguredBackups:
 def find_configured_backups(
     urls: Iterable[str], environment: Mapping[str, str], host: Host, *, config: str = ""
 ) -> ConfiguredBackups:
-    """Return the backup locations of the cluster that has one of `urls`, or of the only cluster if `urls` is empty.
+    """Return a cluster's configured backup locations. The cluster is identified by any of its `urls`.
 
-    If `urls` is empty and no clusters are configured, all configured repositories are returned. The result is empty if
-    the configuration cannot be read or does not contain the cluster. Directories that do not contain a repository are
-    omitted.
+    If `urls` is empty, the only configured cluster is used. If there is no configured cluster either, all configured
+    repositories are returned.
+
+    Directories that do not contain a repository are omitted. The result is empty if the configuration cannot be read or
+    does not contain the cluster.
     """
     try:
         found = host_configuration(config, environment, host)

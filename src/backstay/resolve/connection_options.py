@@ -176,9 +176,9 @@ def _user_and_password(given: Mapping[str, _Found]) -> tuple[str | None, str | N
     user, password = given.get("user"), given.get("password")
     if user is None:
         return None, _text(password)
-    # --user is NAME or NAME:PASSWORD. As in etcdctl, if the password is given separately, the whole value is the name,
-    # even if it contains a colon. The exception is a separate password with lower precedence (for example, from an
-    # environment variable), which does not override the password in --user.
+    # --user is NAME or NAME:PASSWORD. As in etcdctl, a separately specified password makes the whole value the name,
+    # even if it contains a colon. However, NAME:PASSWORD is still split if the separate password comes from a source
+    # with lower precedence, such as an environment variable.
     if password is not None and (password.rank <= user.rank or ":" not in user.text):
         return user.text, password.text
     name, colon, inline = user.text.partition(":")

@@ -61,7 +61,9 @@ class SavedCopy:
     history: frozenset[Snapshot] = frozenset()
     """The recent backups that share the restore point's revision history."""
     abandoned: frozenset[Snapshot] = frozenset()
-    """The recent backups from before a restore or a data loss in etcd."""
+    """The recent backups that belong to an abandoned revision history, because etcd was restored or lost data after
+    they were taken.
+    """
     problem: errors.BackstayError | None = None
     """The error that prevented the repository from being read."""
 
@@ -81,7 +83,9 @@ class SavedCopy:
         return self.time > other.time
 
     def is_locked_beyond(self, other: SavedCopy) -> bool:
-        """Check whether this repository has newer data than `other` but a missing private key prevents it from being read."""
+        """Check whether this repository has newer data than the repository `other`, but that data cannot be decrypted
+        because the private key is missing.
+        """
         if self.locked_until is None:
             return False
         known = other.time or other.locked_until
@@ -103,10 +107,10 @@ class CopyChoice:
 
     @property
     def others(self) -> list[SavedCopy]:
-        """The other repositories that may contain data that is missing from the best one.
+        """The other repositories that may contain data that the best repository does not have.
 
-        Repositories with a higher revision are excluded because their latest data belongs to an abandoned revision
-        history.
+        A repository whose revision is higher than the best repository's is excluded, because its latest data comes from
+        a revision history that has been abandoned.
         """
         highest = self.best.revision or 0
         having = (copy for copy in self.copies[1:] if copy.oldest is not None)
@@ -119,17 +123,18 @@ class CopyChoice:
 
     @property
     def is_doubtful(self) -> bool:
-        """Whether the selected restore point may not be the newest.
+        """Whether there may be a newer restore point than the selected one. This is true in any of these cases:
 
-        This is the case if a newer one cannot be decrypted or is in a plain-file destination. It is also the case if
-        another repository was selected and the default repository could not be read.
+        * A newer restore point exists but cannot be decrypted.
+        * A newer backup exists in a plain-file destination.
+        * The default repository could not be read, and another repository was selected.
         """
         stands_in = any(copy.problem and copy.name == self.default for copy in self.copies[1:])
         return bool(self.locked_ahead) or self.has_newer_file or stands_in
 
     @property
     def omissions(self) -> tuple[Omission, ...]:
-        """The reasons why another destination may have a newer restore point than the selected repository."""
+        """The reasons to suspect that another destination has a newer restore point than the selected repository."""
         failed = ((copy.name, copy.problem) for copy in self.copies[1:] if copy.problem is not None)
         found = [Omission(_unreadable(name, problem), is_known=False) for name, problem in failed]
         found += [
@@ -156,17 +161,22 @@ class CopyChoice:
 
 
 def rank(copies: Sequence[SavedCopy], *, accepts_older: bool = False) -> CopyChoice:
-    """Rank the repositories in `copies`, which must be in backstay.toml order. See `choose_state` for `accepts_older`."""
+    """Rank the repositories in `copies`, best first. They must be given in the order of backstay.toml. `accepts_older`
+    allows falling back to an older restore point if the latest backup cannot be decrypted (see `choose_state`).
+    """
     ranked: list[SavedCopy] = []
     for copy in copies:
         older = (place for place, other in enumerate(ranked) if copy.is_newer_than(other))
         ranked.insert(next(older, len(ranked)), copy)
     first = copies[0]
-    # Nothing is readable, so let the command report the missing key or the first repository's error.
+    # If no repository is readable, select one that makes the command report why: one whose private key is missing, or
+    # else the first repository.
     if ranked[0].revision is None:
         best = next((copy for copy in copies if copy.locked_until is not None), first)
     elif not accepts_older and first.revision is None and first.is_locked_beyond(ranked[0]):
-        best = first  # Do not fall back to an older restore point merely because a key is missing.
+        # The first repository has newer data that needs a private key. Select it anyway, instead of falling back to an
+        # older restore point in another repository.
+        best = first
     else:
         best = ranked[0]
     return CopyChoice(copies=(best, *(copy for copy in ranked if copy is not best)), default=first.name)

@@ -118,9 +118,9 @@ def repository_of(
 
 
 def _holder_of(backup: str, repositories: list[Named], access: Access) -> Named | None:
-    """Return the repository that contains the backup ID `backup`, or None if it is not an ID.
+    """Return the repository that contains the backup with the ID `backup`, or None if the text is not a backup ID.
 
-    A decimal number is treated as an ID only if it exactly matches a lineage ID.
+    Text that consists only of digits is treated as an ID only if it is exactly the ID of a lineage (chain of backups).
     """
     found = _ID.fullmatch(backup)
     if found is None or not names_id(backup):

@@ -33,7 +33,8 @@ def report_forwarding(repository: Repository) -> None:
 def _warning(repository: Repository) -> str:
     note = read_forwarding(repository)
     location = repository.store.location
-    if note is None or note.location == location:  # Another tool may have copied the note to the new location.
+    # The note may point to this location if another tool copied it here.
+    if note is None or note.location == location:
         return ""
     if note.time is None:
         return (

@@ -33,7 +33,9 @@ subdirectories, at most twice this number are checked.
 
 
 class TriedKeys(NamedTuple):
-    """The keys that the user supplied to open a repository, and which kinds of identity they produced."""
+    """The private keys and other credentials that the user supplied to open a repository, and whether each kind
+    produced a decryption key.
+    """
 
     identity_files: tuple[str, ...]
     environment: Mapping[str, str]

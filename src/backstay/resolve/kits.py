@@ -23,7 +23,7 @@ type _RecoveryKit = RecoveryKit
 KIT_FILE = "recovery-kit.txt"
 OPERATOR_FILE = "operator.key"
 NEW_KEYS = "new-keys"
-"""The subdirectory of the `secret_directory` into which `recipient replace` writes."""
+"""The subdirectory in which `recipient replace` saves new keys, relative to the directory for secrets (see `secret_directory`)."""
 
 
 class KitFile(NamedTuple):

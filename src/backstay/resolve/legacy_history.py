@@ -24,7 +24,9 @@ _PATTERN = "etcd-*.db.age"
 
 
 def with_legacy_key(unpacking: Unpacking, file: Path) -> Unpacking:
-    """Return `unpacking`, using the legacy history key if `file` is a snapshot left by `kube restore` in version 0.7.0."""
+    """Return the options for opening `file`. If it is a snapshot that `kube restore` left behind in backstay 0.7.0, the
+    options use the legacy key for those snapshots. Otherwise, `unpacking` is returned unchanged.
+    """
     return replace(unpacking, identities=_identities) if file.match(f"{KUBE_RESTORE}/{_PATTERN}") else unpacking
 
 
@@ -49,7 +51,9 @@ def modification_time(file: Path) -> datetime:
 
 
 def _identities() -> Sequence[Any]:
-    """Return this user's key for the legacy snapshots, which is unavailable after a reboot."""
+    """Return this user's private key for the snapshots that backstay 0.7.0 left on the host. The key is stored only in
+    memory, so it is lost at a reboot.
+    """
     if (directory := private_directory()) is not None:
         file = directory / "history.key"
         with suppress(OSError):

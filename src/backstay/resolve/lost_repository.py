@@ -1,10 +1,11 @@
-"""Handle a configured location that previously contained a repository and is now empty.
+"""Handle a configured location that used to contain a repository and is now empty.
 
-The share may merely be unmounted, so the advice covers that cause first. Running `init` by mistake is harmless, because
-it rejects a location that is not empty, and also a location whose configured mount point is not mounted.
+The network share may just be unmounted, so the advice covers that cause first. Running `init` by mistake is harmless:
+it rejects a location whose configured mount point is not mounted, as well as a location that is not empty.
 
-`copy` refuses to populate the location from another of the cluster's repositories. The result would have the same
-repository ID as its source, so other hosts would treat the two as one repository that is repeatedly rolled back.
+`copy` refuses to refill the location from another of the cluster's repositories, because the copy would have the same
+repository ID as its source. Other hosts would then mistake the two for a single repository that keeps being rolled
+back.
 """
 
 from collections.abc import Iterator

@@ -79,15 +79,16 @@ def host_for(
     saves: bool = False,
     only_examines: bool = False,
 ) -> LocalHost:
-    """Return the host for `doctor` and `recover`. It is a `ManualHost` if they target a manually started single-member
-    etcd.
+    """Return the host that `doctor` or `recover` should work on. The result is a `ManualHost` if the target is a
+    single-member etcd that was started manually.
 
-    The etcd is selected by `data_dir` if that is given, and otherwise by `endpoints` or the endpoints in backstay.toml.
-    Without any of these, the host must have only one such etcd. Set `saves` to save its command line if the operator
-    will be asked to stop it. If `only_examines` is set and the installed etcd could also be the target, the installed
-    etcd is used.
+    The target is selected by `data_dir` if that is given, and otherwise by `endpoints` or the endpoints in
+    backstay.toml. If none of these is given, the host must have only one manually started etcd. If `only_examines` is
+    set and the target could also be the etcd installed on the host, the installed etcd is preferred.
 
-    Raises `InstallationUnclear` if several instances match or if a different etcd was last backed up.
+    Set `saves` if the operator will be asked to stop etcd, so that its command line is saved first.
+
+    Raises `InstallationUnclear` if several instances match, or if the last backup was taken from a different etcd.
     """
     host = LocalHost(access.root)
     state = machine.state_directory(access.environment)
@@ -125,8 +126,8 @@ def host_for(
 class _Found:
     """The etcd instances on a host.
 
-    `known` contains the manually started instances, and `singles` is the single-member subset that `doctor` and
-    `recover` can target.
+    `known` lists the instances that were started manually. `singles` lists the ones among them that are single-member
+    clusters and that `doctor` and `recover` can operate on.
     """
 
     def __init__(self, host: LocalHost, state: Path, known: Sequence[ManualEtcd], discovery: EtcdHost) -> None:
@@ -142,8 +143,8 @@ class _Found:
 def _with_directory(found: _Found, data_dir: Path) -> list[ManualEtcd]:
     """Return the manually started etcd instances that match `--data-dir`.
 
-    If none matches, `InstallationUnclear` is raised when the option cannot mean another etcd: the user is not root, and
-    the host has manually started instances but no etcd installation.
+    If none matches, the option may still refer to some other etcd. That is ruled out if the user is not root and the
+    host has manually started instances but no installed etcd. `InstallationUnclear` is then raised.
     """
     fitting = [one for one in found.singles if one.data_directory == data_dir.resolve()]
     if found.known and not fitting and not found.has_installation and os.geteuid() != 0:
@@ -166,7 +167,7 @@ def _last_backed_up(
     if last is None:
         return None
     if any(one.data_directory == last.directory and one not in found.singles for one in found.known):
-        return None  # This etcd has since become a managed installation or gained other members.
+        return None  # Since that backup, this etcd has become a managed installation or gained other members.
     if not found.has_installation:
         return last
     may_ask = bool(file) and not only_examines
@@ -176,11 +177,13 @@ def _last_backed_up(
 
 
 def _at_address(found: _Found, last: LastBackedUp | None, urls: Sequence[str]) -> list[ManualEtcd]:
-    """Return the manually started single-member instances that may be the target.
+    """Return the manually started single-member etcd instances that the command may be meant for.
 
-    They are matched against the address of the last backup if it is known, and otherwise against `urls`. Without
-    either, all of them match. If no last backup is known and etcd is installed on this host, they are considered only
-    when a non-root user gives `urls`.
+    * If the address of the last backup is known, return the instances that listen on it.
+    * Otherwise, return those that listen on `urls`, or all of them if no URLs are given.
+
+    The second rule is restricted if etcd is also installed on this host. It then applies only when a non-root user
+    gives `urls`.
     """
     if last is not None:
         return [one for one in found.singles if _listens_at(one.etcd, last.endpoints, found.host)]
@@ -202,10 +205,10 @@ def _refuse_unknown_cluster(access: Access, cluster: str) -> None:
 
 
 def _save_if_running(found: _Found, chosen: ManualEtcd, last: LastBackedUp | None, file: str) -> None:
-    """Save the command line of `chosen` if it is running.
+    """Save the command line of the chosen etcd instance, if it is running.
 
-    If no command line could be saved during the last backup, also record that `chosen` belongs to the configuration
-    `file`.
+    If no command line could be saved during the last backup, also record that this instance belongs to the
+    configuration file `file`.
     """
     if not chosen.etcd.process:
         return
@@ -217,8 +220,8 @@ def _save_if_running(found: _Found, chosen: ManualEtcd, last: LastBackedUp | Non
 def _host_of(
     found: _Found, chosen: ManualEtcd, last: LastBackedUp | None, file: str, clusters: Sequence[Cluster]
 ) -> ManualHost:
-    """Return the `ManualHost` for `chosen`. Its earlier data directories may be used as recovery sources, but the
-    directories of other etcd instances may not.
+    """Return the `ManualHost` for the selected etcd. Data directories that this etcd used earlier may serve as recovery
+    sources, but the directories of other etcd instances may not.
     """
     others = [one.data_directory for one in found.known if not _is_same(one, chosen, file)]
     neighbours = frozenset(filter(None, (*found.installed, *others)))
@@ -263,10 +266,10 @@ def refuse_member_of_several(host: Host, source: str) -> None:
 
 
 def refuse_unknown_start(host: Host, access: Access) -> None:
-    """Raise `NoEtcdFound` if backstay.toml specifies a local etcd but its command line and data directory are unknown.
+    """Raise `NoEtcdFound` if backstay.toml specifies a local etcd whose command line and data directory are unknown.
 
-    This applies only to non-root users. Without the error, `recover` would assume a new control plane and ask for root
-    privileges.
+    The check applies only to non-root users. Without it, `recover` would assume that it is setting up a new control
+    plane and ask for root privileges.
     """
     if isinstance(host, ManualHost) or os.geteuid() == 0:
         return
@@ -310,10 +313,11 @@ def _with_configurations(running: ManualEtcd, saved: Iterable[ManualEtcd], new: 
 
 
 def _of_configuration(fitting: Sequence[ManualEtcd], file: str) -> list[ManualEtcd]:
-    """Exclude etcd instances that belong to other configuration files. Raises `InstallationUnclear` if none remain.
+    """Return the etcd instances that are not tied to a backstay.toml other than `file`. Raises `InstallationUnclear` if
+    none remain.
 
-    The address does not identify an instance, because different instances may use etcd's default port at different
-    times.
+    A matching address is not enough to identify an instance, because different instances may use etcd's default port at
+    different times.
     """
     if own := [one for one in fitting if file in one.configurations or not one.configurations]:
         return own
@@ -355,9 +359,10 @@ def _is_in_use(directory: Path | None) -> bool:
 
 
 def _may_listen_at(hidden: Process, urls: Sequence[str], host: Host) -> bool:
-    """Check whether an etcd process whose environment cannot be read may be listening at one of `urls`.
+    """Check whether an etcd process may be listening at one of `urls`, given that its environment cannot be read.
 
-    Without `--listen-client-urls`, an environment variable could specify any local address.
+    If the process has no `--listen-client-urls` flag, an environment variable could set any local address, so every
+    local URL counts as a match.
     """
     if listening := hidden.flag("listen-client-urls"):
         ports = set(map(port_of, listening.split(",")))
@@ -380,9 +385,10 @@ def _directory_in_use(
 def _displaces_installation(
     last: LastBackedUp, discovery: EtcdHost, host: Host, *, is_named: bool, may_ask: bool
 ) -> bool:
-    """Check whether the last backed-up etcd should be targeted instead of an installed etcd.
+    """Check whether the command should target the etcd that was last backed up, rather than an etcd installed on this
+    host.
 
-    Raises `InstallationUnclear` if either could be the target and `may_ask` is set.
+    If the target is ambiguous and `may_ask` is set, `InstallationUnclear` is raised.
     """
     if _is_unused_since(last.since, discovery, host):
         return True
@@ -399,9 +405,10 @@ def _is_saved(last: LastBackedUp, known: Iterable[ManualEtcd]) -> bool:
 def _with_last_first(
     fitting: Sequence[ManualEtcd], last: LastBackedUp, installed: set[Path | None]
 ) -> list[ManualEtcd]:
-    """Sort the current instances first: those that are running, were backed up last, or have been seen since.
+    """Sort the manually started etcd instances so that the current ones come first. An instance is current if it is
+    running, was the last one to be backed up, or has been seen since that backup.
 
-    Raises `InstallationUnclear` if all instances are older than the last backup.
+    Raises `InstallationUnclear` if there are instances but none of them is current.
     """
 
     def is_current(one: ManualEtcd) -> bool:
@@ -458,8 +465,8 @@ def _has_installation(discovery: EtcdHost, host: Host) -> bool:
 
 
 def _only_one(fitting: Sequence[ManualEtcd], file: str) -> ManualEtcd:
-    """Return the first instance in `fitting`. Raises `InstallationUnclear` unless the others are earlier starts of the
-    same etcd.
+    """Return the first of the matching etcd instances (`fitting`). Any others must be earlier runs of the same etcd; if
+    they are not, the choice is ambiguous and `InstallationUnclear` is raised.
     """
     chosen = fitting[0]
     others = [one for one in fitting if not _is_same(one, chosen, file)]
@@ -476,7 +483,8 @@ def _only_one(fitting: Sequence[ManualEtcd], file: str) -> ManualEtcd:
 def _is_same(one: ManualEtcd, other: ManualEtcd, file: str) -> bool:
     """Check whether two entries describe the same etcd instance.
 
-    Entries with different data directories match only if they share an address and `file` is their only backstay.toml.
+    They do if they have the same data directory. Otherwise, they must share a client address, and `file` must be the
+    only backstay.toml recorded for either of them.
     """
     if one.data_directory == other.data_directory:
         return True

@@ -25,7 +25,7 @@ def newer_file(location: str, access: Access, cluster: str, revision: int, time:
     """
     with opened_destination(location, access) as store:
         names = (parse_name(blob.name) for blob in store.list(PREFIX))
-        # In the common case, the file names are sufficient and no backup metadata is read.
+        # Usually, the file names already show that there is no newer backup, so no metadata has to be read.
         if not any(name is not None and name.saved > time for name in names):
             return None
         files = [held.file for held in examine(Destination(store), Origin(name=cluster)).backups]

@@ -137,15 +137,15 @@ def _after_backup(
 
 
 def state_name(backup: str, own_revision: int, revision: int | None) -> str:
-    """Return the `--at` value for a revision in a backup's history or in the changes after it. Later backups do not
-    change its meaning.
+    """Return the `--at` value that selects `revision`, either in a backup's revision history or in the changes archived
+    after the backup. The value still selects the same data after later backups have been taken.
     """
     return backup if revision in (None, own_revision) else f"{backup}@{revision}"
 
 
 def name_within(end: State, own_revision: int, revision: int | None) -> str:
-    """Return the `--at` value for a revision in the history of the restore point `end`. If the change archive has
-    forked, it also identifies the branch.
+    """Return the `--at` value that selects `revision` from the history leading up to the restore point `end`. If the
+    change archive has forked into several branches, the value also identifies the branch.
     """
     if end.window is not None and revision is not None and end.window.start < revision <= end.window.end:
         return end._replace(revision=revision).address()
@@ -153,8 +153,8 @@ def name_within(end: State, own_revision: int, revision: int | None) -> str:
 
 
 def name_of_opened(objects: Objects) -> str:
-    """Return the `--at` value for objects opened from a repository, or an empty string if they came from the running
-    etcd's history.
+    """Return the `--at` value that selects the restore point from which `objects` were read. Return an empty string if
+    they were read from the running etcd's history instead of from a repository.
     """
     source = _undecrypted(objects)
     if not isinstance(source, RepositorySource):

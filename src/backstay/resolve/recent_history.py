@@ -42,8 +42,8 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HistoryPart:
-    """A range of revision history from `first` to the revision of `objects`, as of `time`. `source` is `live` or the
-    path of a snapshot.
+    """A part of etcd's revision history. It starts at revision `first` and ends at the revision of `objects`, which was
+    current at `time`. `source` is `live` for the running etcd, or the path of a snapshot.
     """
 
     source: str
@@ -57,8 +57,10 @@ class HistoryPart:
 
 
 class RecentHistory(Closing):
-    """The recent revision history of the running etcd that `sources` specifies. `present` reads objects from the
-    Kubernetes cluster and is used to check that the etcd belongs to that cluster.
+    """The recent revision history of a running etcd.
+
+    `sources` specifies the etcd. `present` is a callback that reads objects from the Kubernetes cluster, and is used to
+    check that the etcd belongs to that cluster.
 
     An unreachable etcd is not an error, because the backups can still be restored. `why_missing` then contains the
     reason.
@@ -76,7 +78,9 @@ class RecentHistory(Closing):
         self.why_missing = COMPACTED
 
     def after(self, backup: Objects, until: int | None = None) -> Iterator[HistoryPart]:
-        """Yield the available, non-overlapping history ranges from `backup` up to revision `until`, newest first."""
+        """Yield the parts of etcd's revision history that are available between `backup` and revision `until`. The
+        parts do not overlap, and the newest comes first.
+        """
         for part in self._parts():
             if not is_same_etcd(backup, part.objects) or part.objects.revision < backup.revision:
                 if part.source == LIVE:

@@ -137,10 +137,10 @@ class Access:
         )
 
     def for_recovery(self, root: Path) -> Access:
-        """Return a copy for recovering the host at `root`.
+        """Return a copy of these settings for recovering the host at `root`.
 
-        It includes the `BACKSTAY_*` variables saved for the host's systemd units, such as an identity, but not the SFTP
-        variables.
+        The copy includes the `BACKSTAY_*` environment variables saved for the host's systemd units, such as the one
+        that specifies a private key. The SFTP variables are excluded.
         """
         access = replace(self, recovered_root=root)
         saved = with_saved_variables({}, access._variable_files())
@@ -165,12 +165,13 @@ class Access:
         return None
 
     def credentials(self, location: str | Location) -> Mapping[str, str]:
-        """Return the environment, supplemented with the variables saved for the clusters that use this storage
-        location.
+        """Return the environment variables with which to access a storage location. These are the current environment
+        plus the variables saved for the clusters that use the location.
 
-        Other locations receive the saved variables only during a recovery, when backstay.toml may be missing. The
-        variables saved for maintenance are included only if an identity was given. Per-repository variables, such as
-        `AWS_ACCESS_KEY_ID_FOR_FAR`, override the general variables.
+        * If no cluster uses the location, the saved variables are added only during a recovery, when backstay.toml may
+          be missing.
+        * The variables saved for maintenance are added only if a private key (identity) was given.
+        * Per-repository variables, such as `AWS_ACCESS_KEY_ID_FOR_FAR`, override the general variables.
         """
         variables = self._with_saved(location)
         if not any(OWN_VARIABLE in name for name in variables):
@@ -216,7 +217,9 @@ class Access:
 
     @property
     def personal_state(self) -> str:
-        """The state directory if it differs from root's, which the systemd units use. Otherwise an empty string."""
+        """The path of the user's state directory, or an empty string if it is the same as root's. The systemd units use
+        root's state directory.
+        """
         return "" if self.state_directory == machine.system_state() else os.path.abspath(self.state_directory)
 
     def identities(self) -> tuple[AgeIdentity, ...]:
@@ -318,10 +321,10 @@ def opened_store(
 
 @contextmanager
 def _naming_origin(where: Location, access: Access, only_of: str = "") -> Iterator[None]:
-    """Add the source of the credentials to access-denied errors, because the shell and the systemd units may use
-    different credentials.
+    """Extend access-denied errors to state where the credentials came from. This is useful because the shell and the
+    systemd units may use different credentials.
 
-    Several storage locations can be open at once, so `only_of` restricts this to errors from one location.
+    Several storage locations can be open at once. Pass `only_of` to extend only the errors from one location.
     """
     try:
         yield
@@ -493,8 +496,8 @@ def _unchanged_from_cache(store: BlobStore, location: str, access: Access) -> It
 
 
 def _known_as(name: str, location: str, access: Access) -> AbstractContextManager[None]:
-    """Set the repository name used in suggested commands. If two repositories are open, neither name is used because an
-    error could refer to either.
+    """Set the repository name that appears in suggested commands. If two repositories are open, an error could refer to
+    either of them, so neither name is used.
     """
     if access.named is not None and access.named.entry.location == location:
         name = name or access.named.entry.name
@@ -563,11 +566,11 @@ def _spellings(passphrase: str) -> tuple[str, ...]:
 
 
 def _require_known_to_kit(access: Access, repository: Repository) -> None:
-    """Raise `RepositoryRolledBack` if a replacement recovery kit was given but none of the given kits has signed the
-    repository.
+    """Detect that a repository's list of trusted keys was rolled back. If a replacement recovery kit was given, one of
+    the given kits must have signed the repository. Otherwise, raise `RepositoryRolledBack`.
 
-    An attacker with the old kit can restore the old trust documents and admit a host whose forged backups the new kit
-    can decrypt. A new machine has no saved state, so only the kit can reveal this.
+    An attacker who has the old kit can restore the old list and authorise a host. That host can then forge backups that
+    the new kit can decrypt. A new machine has no saved state to compare with, so only the kit can reveal the attack.
     """
     kits = access.kits()
     if any(kit.is_replacement for kit in kits) and not any(repository.is_signed_by(kit.root.public) for kit in kits):
@@ -602,7 +605,7 @@ def state_of(access: Access, repository: Repository, key: SigningKey | None = No
 
 
 def state_at(access: Access, repository_id: str, location: str, key: SigningKey | None = None) -> WriterState:
-    """Return this host's saved state like `state_of`, for a repository that cannot be opened yet."""
+    """Return this host's saved state for a repository that cannot be opened yet. For an open repository, use `state_of`."""
     return WriterState(access.state_directory, repository_id, LocalDisk(), key).at(location)
 
 

@@ -54,7 +54,9 @@ def look_up(
     except errors.BackstayError:
         with suppress(UnicodeDecodeError):
             if is_there and f"repositories.{text}]" not in file.read_bytes().decode("utf-8-sig"):
-                return None  # `text` is an existing directory, so the configuration error is irrelevant.
+                # The argument is an existing directory rather than a repository name, so the configuration error is
+                # irrelevant.
+                return None
         raise
     entry = configuration.repositories.get(text)
     if entry is None:

@@ -24,8 +24,8 @@ lazy from backstay.backups.retention.other_copies import held_elsewhere
 class ConfiguredPolicy:
     """A retention policy, the cluster to which it applies and where it was configured.
 
-    If `RepositoryEntry.requires_copy` is set, a backup is deleted only if it also exists in another repository.
-    `others` contains the locations of those repositories.
+    `RepositoryEntry.requires_copy` allows a backup to be deleted only if it also exists in another repository. `others`
+    contains the locations of the repositories to check for such a copy.
     """
 
     policy: Policy
@@ -35,8 +35,8 @@ class ConfiguredPolicy:
 
 
 def with_entry_of(location: str, access: Access, form: Form = Form.REPOSITORY) -> Access:
-    """Return `access` with the backstay.toml entry for this location, so that the same policy applies whether a
-    repository is specified by name or by location.
+    """Look up `location` in backstay.toml and return the `access` settings with the matching entry added. This ensures
+    that the same policy applies whether the user specifies a repository by name or by location.
     """
     if access.named is not None:
         return access
@@ -101,10 +101,10 @@ def _clusters(access: Access, cluster: str) -> tuple[Cluster, ...]:
 def copied_points(
     repository: Repository, configured: ConfiguredPolicy, access: Access, reporter: Reporter
 ) -> Collection[str] | None:
-    """Return the IDs of the backups that may be deleted despite `requires_copy`. These backups either exist in another
-    repository or are older than the tier's `keep` period.
+    """Return the IDs of the backups that `requires_copy` does not protect from deletion. A backup qualifies if another
+    repository has a copy of it, or if it is older than the tier's `keep` period.
 
-    Return None if the configuration does not require backups to exist in another repository.
+    Return None if the configuration does not require a copy in another repository.
     """
     if not configured.others:
         return None

@@ -36,18 +36,19 @@ _PARTS = {"AWS_SESSION_TOKEN": "AWS_ACCESS_KEY_ID", "AZURE_CLIENT_ID": "AZURE_CL
 
 
 def merge_variables(given: Mapping[str, str], saved: Mapping[str, str]) -> dict[str, str]:
-    """Fill in the variables missing from `given` with those in `saved`. Each provider's credentials come from a single
-    source, because a mixture would be rejected.
+    """Return the environment variables in `given`, with the missing ones filled in from `saved`. A provider's
+    credentials are taken entirely from one or the other, because the provider would reject a mixture.
     """
     return _merged(without_saved_own(given, saved), saved)
 
 
 def without_saved_own(given: Mapping[str, str], saved: Mapping[str, str]) -> dict[str, str]:
-    """Return `given` without the credentials and settings that have been saved for one specific repository.
+    """Return the environment variables in `given`, without the credentials and settings that have been saved for one
+    specific repository.
 
-    They are removed only if general credentials have also been saved for the other repositories. The shell still has
-    the specific variables after `config add`, and they would override the general ones and prevent access to those
-    repositories.
+    After `config add`, the shell still contains that repository's variables. They would override the general
+    credentials that were saved for the other repositories, making those repositories inaccessible. The variables are
+    therefore removed, but only if such general credentials exist.
     """
     given = dict(given)
     for repository in {name.partition(OWN_VARIABLE)[2] for name in saved}:

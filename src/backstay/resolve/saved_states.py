@@ -1,5 +1,7 @@
-"""Check whether the restore points from just before recorded deletions still exist. Any host may have deleted a backup,
-or written it off as lost, since they were recorded.
+"""Check whether deleted data can still be restored.
+
+Each deletion is recorded with the restore point just before it. That restore point may no longer exist, because any
+host may since have deleted the backup or declared it lost.
 """
 
 from collections.abc import Collection, Sequence
@@ -22,8 +24,8 @@ _ANSWER_SECONDS = 10.0
 
 
 def naming_last_states(findings: Sequence[Finding], cluster: Cluster, access: Access) -> tuple[Finding, ...]:
-    """Return `findings`, adding the last restore point before the deletion to each finding about a mass deletion. This
-    requires a record of the deletion on this host.
+    """Return `findings`, extending each finding about a mass deletion with the last restore point before that deletion.
+    The restore point can be added only if this host has recorded the deletion.
     """
     if not any(event.backup.is_deletion for event in find_events(findings)):
         return tuple(findings)
@@ -32,8 +34,8 @@ def naming_last_states(findings: Sequence[Finding], cluster: Cluster, access: Ac
 
 
 def still_saved(deletions: Sequence[Deletion], cluster: Cluster, access: Access) -> list[Deletion]:
-    """Return `deletions`, removing their references to restore points that no longer exist. References to unreachable
-    destinations are kept because those restore points may still exist.
+    """Return `deletions` without their references to restore points that no longer exist. If a destination is
+    unreachable, its restore points may still exist, so the references to them are kept.
     """
     shown = (one for one in deletions if (one.was_backed_up or one.massive_at) and not one.is_back)
     states = {state for deletion in shown for state in deletion.saved_states}

@@ -17,8 +17,10 @@ def secret_directory(configuration_file: Path, state: Path) -> Path:
 
 
 def secret_directories(configuration_file: Path, state: Path) -> list[Path]:
-    """Return the directories to search for keys. The configuration directory is always included because keys may have
-    been saved there before it became part of a git working tree.
+    """Return the directories to search for keys.
+
+    The configuration directory is included even if it is in a git working tree, because keys may have been saved there
+    before it was put under git.
     """
     return list(dict.fromkeys((configuration_file.resolve().parent, secret_directory(configuration_file, state))))
 

@@ -166,6 +166,7 @@ def _with_certificate(settings: ServerSettings, directory: Path, clock: Clock) -
         key = generate.new_key(generate.Algorithm.ECDSA_P256)
         made = generate.issue(SERVER, key, hosts, validity, None, os.urandom)
         for path, content in ((key_file, generate.key_pem(key)), (certificate, generate.certificate_pem(made))):
-            path.unlink(missing_ok=True)  # An interrupted start may have left one of the two files behind.
+            # If an earlier start was interrupted, the key or the certificate may already exist without the other.
+            path.unlink(missing_ok=True)
             write_durable(LocalDisk(), path, content, mode=_KEY_MODE)
     return replace(settings, tls=replace(settings.tls, certificate=certificate, key=key_file))

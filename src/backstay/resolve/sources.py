@@ -76,13 +76,15 @@ class Sources:
     may_pin: bool = False
     """Whether to protect a backup from pruning while it is being read, which writes a small file to the repository."""
     live_snapshot: Path | None = None
-    """A snapshot to read instead of `live`, so that compaction cannot remove revision history while the command runs."""
+    """A snapshot that is read in place of the running etcd (the source `live`). This prevents a compaction from
+    removing revision history while the command runs.
+    """
     copies: _Choice = None
-    """The cluster's ranked repositories, if the user did not specify a repository."""
+    """The cluster's repositories in order of preference. Set only if the user did not specify a repository."""
     default_at: str = ""
     """The `--at` value to use for a repository if the user does not specify one. Empty selects the newest restore point."""
     on_omission: Callable[[], None] = lambda: None
-    """A callback invoked when a restore point is opened although newer changes may exist. The CLI then exits with status 3."""
+    """A callback that is invoked if the opened restore point may be missing newer changes. The CLI then exits with status 3."""
 
     def of_all_copies(self, at: str, reporter: Reporter, *, accepts_older: bool = True) -> Sources:
         """Return these options with `copies` set to the result of `choose_copy` for `at`. Raises the same errors as
@@ -95,7 +97,9 @@ class Sources:
         return replace(self, copies=copies, cluster=copies.best.cluster)
 
     def in_best_copy(self, source: str) -> str:
-        """Rewrite `source`, which is the default repository or `latest`, to refer to the best repository in `copies`."""
+        """Rewrite a source argument so that it refers to the best repository in `copies`. The argument must be the
+        default repository or `latest`.
+        """
         if self.copies is None or self.copies.best.name == self.copies.default:
             return source
         name = self.copies.best.name

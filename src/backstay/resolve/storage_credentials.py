@@ -32,11 +32,11 @@ def reaches(location: str, access: Access) -> bool:
 
 
 def access_to_side(access: Access, side: str, location: str, other: str) -> Access:
-    """Return the `Access` for the source or target of a copy operation. The `other` side may need different
-    credentials.
+    """Return the `Access` for one side of a copy operation, either the source or the target. The two sides may need
+    different credentials.
 
-    If only this side is in backstay.toml, the shell's credentials are assumed to be for the other side. This side then
-    uses its saved credentials, provided that they work.
+    If this side is listed in backstay.toml and the other is not, the credentials in the shell are assumed to be meant
+    for the other side. This side then uses its saved credentials, provided that they work.
     """
     suffixes = (own_variable("", SOURCE), own_variable("", TARGET))
     has_own = bool(own_variables(access.environment, side))
@@ -55,10 +55,11 @@ def access_to_side(access: Access, side: str, location: str, other: str) -> Acce
 
 
 def with_own_credentials(access: Access, name: str, location: str, saved: Mapping[str, str]) -> Access:
-    """Return the `Access` to use for the new repository `name`.
+    """Return the access settings, including credentials, for the new repository `name`.
 
-    If the `saved` credentials cannot access that repository, the shell's credentials are turned into per-repository
-    variables so that they apply only to it. The configuration in `access` must define `name` at `location`.
+    `saved` contains the credentials that are already stored for this host. If they cannot access the new repository,
+    the credentials from the shell are used instead. Those are converted to per-repository variables so that they do not
+    affect other repositories. The configuration in `access` must define `name` at `location`.
     """
     scheme = parse_location(location).scheme
     given = general_variables(scheme, access.environment)

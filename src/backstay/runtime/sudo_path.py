@@ -16,7 +16,9 @@ _SECURE_PATH = re.compile(r'(?m)^Defaults\s[^#\n]*?\bsecure_path\s*=\s*"?([^"\s,
 
 
 def programs_hidden_from_sudo(root: str = "") -> frozenset[str]:
-    """Return the binaries in /usr/local/bin on the host at `root`, or an empty set if sudo is known to search that directory."""
+    """Return the binaries that sudo may not find on the host at `root`. These are the files in /usr/local/bin, unless
+    sudo is known to search that directory.
+    """
     try:
         return frozenset() if _searches_local_programs(root) else frozenset(os.listdir(root + LOCAL_PROGRAMS))
     except OSError:

@@ -13,7 +13,9 @@ OWN_VARIABLE = "_FOR_"
 """The separator between a storage environment variable's name and the name of the repository to which it applies."""
 _FREE_FORM_NAME = r"BACKSTAY_\w*(?:PASSWORD|PASSPHRASE|USER)"
 _DOCUMENT = r"(?i)(?:SECRET|SIGNING)-KEY-|AGE-PLUGIN-|PRIVATE KEY|^\s*\{"
-"""Matches the content of a key file, which has its own parser."""
+"""Matches a value that is the entire content of a key file. Such a value has its own parser, so it is not checked for
+stray whitespace or quotes.
+"""
 _MISTAKES = (
     (r"^\ufeff", "begins with a byte-order mark"),
     (r"[\r\n]\Z", "ends with a line break"),

@@ -36,7 +36,9 @@ BucketElement = tuple[bytes, bytes, bytes]
 
 _DIGEST_BYTES = 8 << 20
 _FEW_PIECES = 16
-"""The maximum number of chunks to hash individually. Longer lists consist of single pages, so they are concatenated first."""
+"""The maximum number of chunks to hash one by one. In a longer list, each chunk is only a single page, so the chunks
+are concatenated before hashing.
+"""
 _READ_BYTES = 16 << 20
 
 
@@ -117,11 +119,11 @@ class SnapshotFile:
         file.write([bytes(2 * page_size)])
 
     def follow(self, size: int) -> ReadBack:
-        """Start reading pages back while the file is being written. `size` is the expected final size, and the caller
-        must advance the returned reader.
+        """Start reading the file back while it is still being written. `size` is the expected final size. The caller
+        must keep advancing the returned reader.
 
-        The file's SHA-256 starts with the meta pages, so they are predicted from `size`. If the prediction is wrong,
-        `complete` reads the file again.
+        The SHA-256 has to begin with the meta pages, which have not been written yet, so their content is predicted
+        from `size`. If the prediction turns out to be wrong, `complete` reads the file again.
         """
         self._following = ReadBack(self._file.descriptor, usual_meta_pages(size, self._page_size))
         return self._following
@@ -151,11 +153,11 @@ class SnapshotFile:
 
 
 class ReadBack(Closing):
-    """A background reader that compares a written file with the pages that were built. The file must stay open until
-    `close` is called.
+    """A background thread that reads a newly written database file and compares it with the pages that were built. The
+    file must stay open until `close` is called.
 
-    The meta pages are supplied as `first` instead of being read, so the caller may overwrite them and append pages
-    while the thread is running.
+    The thread does not read the meta pages from the file, because the caller passes them in as `first`. The caller may
+    therefore overwrite the meta pages and append pages while the thread is running.
     """
 
     def __init__(self, descriptor: int, first: bytes) -> None:

@@ -152,7 +152,8 @@ def check_reachability(inspection: Inspection) -> Iterator[Finding]:
     """
     reachable, total = inspection.reachable_pages, inspection.page_count
     if inspection.trailer not in (Trailer.MISSING, Trailer.NOT_DUE):
-        return  # A streamed snapshot cannot be a torn copy, even if few of its pages are in use.
+        # A snapshot streamed by etcd is not an inconsistent copy of a live file, even if few of its pages are in use.
+        return
     if inspection.trailer is Trailer.MISSING and total >= _FEW_PAGES and reachable * _SMALL_SHARE < total:
         yield REACHABLE_FEW.at("file", f"{reachable} of {total} pages are in use")
     signs = sorted(
@@ -187,7 +188,7 @@ def check_carried(inspection: Inspection) -> Iterator[Finding]:
         yield VALUES_SEALED.at(
             "bucket meta", f"the values are encrypted with these keys: {', '.join(inspection.contents.sealed_with)}"
         )
-    # Report the salvage only if nothing has been written to the database since.
+    # Report that the database was salvaged only if nothing has been written to it since then.
     if inspection.contents.salvaged_at == inspection.current_revision:
         yield SALVAGED.at(
             "bucket meta", f"salvaged from a corrupt file; latest revision: {inspection.contents.salvaged_at}"

@@ -34,7 +34,9 @@ class LastComparison:
     differs: bool = False
     last_differed: float | None = None
     cluster_revision: int = 0
-    """The cluster's revision at `time`. It can be higher than `revision` because stored hashes cover an earlier revision."""
+    """The cluster's current revision at the time of the comparison. It can be higher than the compared `revision`,
+    because stored hashes were computed at an earlier revision.
+    """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -51,7 +53,9 @@ class HashHistory:
         return max((earlier for earlier in self.compactions if earlier < compact_revision), default=None)
 
     def with_compaction(self, compact_revision: int) -> HashHistory:
-        """Return a copy that records the current compact revision. Higher revisions predate a restore and are discarded."""
+        """Return a copy with `compact_revision` recorded as the latest compaction. Any higher compact revision must
+        date from before a restore, so it is discarded.
+        """
         known = (self.compaction_before(compact_revision), compact_revision)
         return replace(self, compactions=tuple(revision for revision in known if revision is not None and revision > 0))
 
@@ -71,11 +75,12 @@ class HashHistory:
         return last is None or revision > last.revision
 
     def with_stored_hashes(self, agreement: Agreement, now: float, cluster_revision: int) -> HashHistory:
-        """Return a copy that records a comparison of the hashes that the members stored at a compaction.
-        `cluster_revision` is the cluster's revision at the time of the comparison.
+        """Return a copy of this history with one more comparison, based on the hashes that the members stored at a
+        compaction. `cluster_revision` is the cluster's revision at the time of the comparison.
 
-        Compaction may have stopped or may lag by days, so these hashes can be old. A match therefore postpones the next
-        full hash only if it covers the revision that the cluster had reached at the previous comparison.
+        Matching hashes normally postpone the next full hash computation. However, stored hashes can be old, because
+        compaction may have stopped or may lag by days. The computation is therefore postponed only if the hashes cover
+        the revision that the cluster had reached at the previous comparison.
         """
         same = frozenset(member for member in agreement.same if self.is_new(member, agreement.revision))
         members = dict(self.with_fresh_hashes(agreement._replace(same=same), now).members)
@@ -88,8 +93,8 @@ class HashHistory:
         return replace(self, members=members)
 
     def with_fresh_hashes(self, agreement: Agreement, now: float) -> HashHistory:
-        """Return a copy that records a comparison of the members' current data. The result is recorded even if the
-        revision has decreased, as it does after a restore.
+        """Return a copy of this history with the result of comparing the members' current hashes added. The result is
+        recorded even if its revision is lower than the previous one, which happens after a restore.
         """
         members = dict(self.members)
         for member in map(hex_id, agreement.same):

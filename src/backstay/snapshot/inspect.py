@@ -35,11 +35,12 @@ def inspect(
 ) -> Inspection:
     """Inspect an open snapshot or data directory.
 
-    If `with_hash_kv` is given, HashKV at the latest revision is computed using that rule, unless the database is
-    corrupt. If `with_hash` is false, etcd's HASH may be reported as 0, which avoids reading large values in full. If
-    `classifies` is true, the HashKV pass also classifies the records for a backup where possible.
+    * `with_hash_kv` is the rule for computing HashKV at the latest revision. HashKV is not computed if no rule is given
+      or the database is corrupt.
+    * If `with_hash` is false, etcd's HASH may be reported as 0, which avoids reading large values in full.
+    * If `classifies` is true, the pass that computes HashKV also classifies the records for a backup where possible.
 
-    For a data directory, the structure check and HASH cover only the database file, whereas records and other entries
+    For a data directory, the structure check and HASH cover only the database file. The records and other entries also
     include the changes in the WAL.
     """
     with contextlib.ExitStack() as stack:

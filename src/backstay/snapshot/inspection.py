@@ -48,7 +48,9 @@ class Inspection:
     structure_findings: tuple[Finding, ...]
     record_findings: tuple[Finding, ...]
     classification: Classification | None = field(default=None, repr=False, compare=False)
-    """The classification of the records for a backup, if it was requested and did not require an extra pass."""
+    """The per-record flags and hashes that a backup needs. They are set only if the caller requested them and they
+    could be computed without an extra pass over the database.
+    """
 
     @property
     def compact_revision(self) -> Revision:

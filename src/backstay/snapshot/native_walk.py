@@ -30,10 +30,10 @@ _RELEASE_BYTES = 16 << 30
 def read(
     store: OpenedStore, rule: HashRule | None, progress: Progress, *, with_hash: bool, classifies: bool = False
 ) -> Inspection | None:
-    """Inspect the database of `store` and then its WAL, or return None if they contain anything unexpected.
+    """Inspect the database of `store` and then its WAL. Return None if either contains anything unexpected.
 
-    If `rule` is given, HashKV is computed using that rule. If `classifies` is also true, each record is hashed for use
-    in a backup.
+    HashKV is computed only if a hashing `rule` is given. In that case, setting `classifies` also computes the hash of
+    each record, for use in a backup.
     """
     database, compact = store.database, readable_compact_revision(store)
     check = StructureCheck(database)

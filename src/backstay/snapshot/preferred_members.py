@@ -12,10 +12,10 @@ lazy from backstay.runtime.clock import SystemClock
 
 
 def with_majority_first(options: ConnectionOptions, state: Path | None) -> ConnectionOptions:
-    """Return `options` with the endpoints reordered so that members known to have diverged come last. etcd is contacted
-    only if this host has recorded a divergence.
+    """Return `options` with the endpoints reordered so that members whose data is known to have diverged come last.
 
-    The change archive continues from a backup, so it must read from a member whose data matches that backup.
+    The change archive continues from a backup, so changes must be read from a member whose data matches that backup.
+    This function contacts etcd only if this host has previously recorded a divergence.
     """
     if state is None or not read_differences(state):
         return options

@@ -85,7 +85,9 @@ def verify(
 def judge(
     inspection: Inspection, level: Level, *, etcd_version: str = "", opening: Iterable[Finding] = ()
 ) -> list[Check]:
-    """Run the checks up to `level` that require only the inspection results, which are the checks below the `rebuilt` level."""
+    """Run the checks up to the verification level `level`, using only the results in `inspection`. Checks at the
+    `rebuilt` level and above need more than these results and are not run here.
+    """
     checks = [Check(Level.LISTED, "readable", f"{size_text(inspection.file_size)}", ())]
     if level >= Level.INTACT:
         checks += _intact(inspection)

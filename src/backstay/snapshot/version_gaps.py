@@ -19,15 +19,15 @@ lazy from backstay.store.compaction import surviving
 
 
 def compact_revision_without_gaps(compact_revision: Revision, last_gap: int) -> Revision:
-    """Return the compact revision that a database has after its version gaps are closed. `last_gap` is the value of
-    `KeyspaceTotals.last_version_gap`.
+    """Return the revision to which a database must be compacted so that no key has a gap in its version numbers.
+    `last_gap` is the revision of the last such gap (`KeyspaceTotals.last_version_gap`), or 0 if there is none.
     """
     return Revision(max(compact_revision, last_gap)) if last_gap else compact_revision
 
 
 def records_without_gaps(store: OpenedStore, last_gap: int) -> Iterable[Element]:
-    """Return the elements of the `key` bucket, compacted far enough to remove gaps in key version numbers. Raises
-    `FormatError` if the database is corrupt.
+    """Return the records of the `key` bucket without any gaps in a key's version numbers. Gaps are removed by
+    compacting up to the last one, at revision `last_gap`. Raises `FormatError` if the database is corrupt.
     """
     if not last_gap:
         return store.all_elements()
@@ -36,8 +36,8 @@ def records_without_gaps(store: OpenedStore, last_gap: int) -> Iterable[Element]
 
 
 def entry_without_gaps(store: OpenedStore, last_gap: int, bucket: bytes, key: bytes, value: bytes) -> Element:
-    """Return an element of a bucket other than `key`, with the compaction marker adjusted to match the output of
-    `records_without_gaps`.
+    """Return an entry to write to a bucket other than `key`. If `records_without_gaps` compacts the records further
+    than etcd had, the stored compact revision is raised to match. All other entries are unchanged.
     """
     if (bucket, key) == (schema.META, schema.SCHEDULED_COMPACT) and last_gap > max(store.compact_revision, 0):
         return key, mvcc.encode_revision(mvcc.RevisionKey(last_gap, 0))
@@ -58,7 +58,9 @@ def write_without_gaps(
 
 
 def describe_closed_gaps(compact_revision: Revision, last_gap: int) -> str:
-    """Return a message that explains to the user which records were omitted to remove gaps in key version numbers."""
+    """Return a message that tells the user which records were omitted from the snapshot. Records are omitted if they
+    would leave gaps in the version numbers of keys.
+    """
     if last_gap <= compact_revision:
         return (
             "the compacted records were omitted because they contain gaps in the version numbers of some keys. These "

@@ -181,8 +181,8 @@ class LiveSource(Closing):
         return {item.key: live_history.as_stored(item) for item in page.items}
 
     def _probe(self, revision: int = NEWEST, *, serializable: bool = False) -> RangeResult:
-        """Send a count-only request for a key that the user is permitted to read. Callers use the request to get the
-        current revision or to see whether `revision` causes an error.
+        """Send a count-only range request for a key that the user may read. The response shows the current revision,
+        and an error shows that `revision` cannot be read.
         """
         key = (self._readable or _EVERYTHING)[0].start
         try:
@@ -204,8 +204,8 @@ class LiveSource(Closing):
         return self._readable
 
     def _may_read(self, key: bytes) -> bool:
-        """Check whether `key` should be requested from etcd. Without `in_part` this is always true, and etcd enforces
-        the permissions itself.
+        """Check whether `key` should be requested from etcd. If the source was opened with `in_part`, keys that the
+        user may not read are skipped. Otherwise, every key is requested and etcd enforces the permissions.
         """
         return not self._in_part or any(permitted.holds(key) for permitted in self._permitted())
 

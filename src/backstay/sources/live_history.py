@@ -38,8 +38,8 @@ _ANSWERS = 2
 _FEW_KEYS = 50
 """If no more than this many values are needed at the compact revision, they are fetched individually."""
 _AHEAD_BYTES = 32 << 20
-"""The approximate number of bytes to prefetch with paginated reads at the compact revision. Each remaining value
-requires a separate request.
+"""The approximate number of bytes of values to prefetch at the compact revision, using paginated range requests. Values
+beyond this limit are fetched with one request each.
 """
 
 
@@ -118,9 +118,9 @@ def follow(
 def _cancelling(watcher: Watcher) -> Iterator[Watcher]:
     """Yield `watcher` and cancel the watch on exit.
 
-    The garbage collector may close an abandoned generator in a thread that already holds the connection's lock, so in
-    that case the watch is cancelled from a new thread. The thread is started with `_thread` because `threading` also
-    acquires locks.
+    If the caller abandons its generator, the garbage collector closes it, possibly in a thread that already holds the
+    connection's lock. To avoid a deadlock, the watch is then cancelled from a new thread. That thread is started with
+    `_thread`, because `threading` also acquires locks.
     """
     with ExitStack() as stack:
         try:
@@ -171,11 +171,12 @@ def as_stored(item: results.KeyValue) -> KeyValue:
 
 
 def _may_send_more(client: Client, key: bytes, range_end: bytes, seen: Revision, revision: Revision) -> bool:
-    """Check whether the keys in the range changed between revisions `seen` and `revision`.
+    """Check whether a watch may still have events to send, because keys in the range changed between revisions `seen`
+    and `revision`.
 
-    Comparing the keys cannot detect a key that was both created and deleted in that interval. The function therefore
-    first waits for any history scan in progress to finish, by creating a new watch: etcd does not confirm new watches
-    during a scan.
+    The check compares the keys at the two revisions, so it misses a key that was both created and deleted in between.
+    To give etcd time to send such events, the function first waits for any scan of the history to finish. It does so by
+    creating a new watch, because etcd does not confirm new watches during a scan.
     """
     with client.watch(key, range_end=range_end) as watcher:
         watcher.poll(math.inf)

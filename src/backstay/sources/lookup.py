@@ -60,7 +60,9 @@ def all_records(buffer: Buffer, bucket: Bucket, key: bytes, *, descriptor: int |
 
 
 def _candidates(buffer: Buffer, key: bytes, descriptor: int | None) -> set[RevisionKey]:
-    """Return the revisions that immediately precede an occurrence of the encoded `key` anywhere in the file."""
+    """Return the revisions at which `key` may have a record, by searching the whole file for the encoded key. In a
+    record, the revision is stored immediately before the key, so the bytes before each match are read as a revision.
+    """
     found: set[RevisionKey] = set()
     for hits, position in enumerate(_offsets(buffer, protowire.bytes_field(1, key), descriptor), 1):
         for size in (mvcc.KEY_SIZE, mvcc.TOMBSTONE_KEY_SIZE):

@@ -104,10 +104,10 @@ class NativeLocations:
     def sifted(
         self, hits: Sequence[int], lets_through: Callable[[bytes], bool]
     ) -> Iterator[tuple[bytes, RecordLocation]]:
-        """Iterate over the keys that may match a search and their record locations, sorted by key.
+        """Iterate in key order over the keys that may match a search, with the location of each key's record.
 
-        A record in the file is included if it spans one of the offsets in `hits`, or if `lets_through` accepts the
-        first bytes of its value. Records that are not in the file are always included.
+        A record stored in the file may match if it covers one of the byte offsets in `hits`, or if the `lets_through`
+        callback accepts the first bytes of its value. Records stored elsewhere are always included.
         """
         found = _in_pieces(self._records.sifted(self._buffer, hits, lets_through).in_order, self._buffer)
         return heapq.merge(found, sorted(self._elsewhere.items())) if self._elsewhere else found

@@ -8,12 +8,12 @@ HEAD_BYTES = 256
 
 
 class Sieve(NamedTuple):
-    """A search prefilter that accepts a value if it contains any of `needles` or if `lets_through` accepts its first
-    bytes.
+    """A search prefilter that selects values by their raw bytes. It accepts a value that contains any of the byte
+    strings in `needles`.
 
-    `lets_through` accepts values whose decoded form can contain text that does not appear in the raw bytes. If a value
-    starts with a type header, as Kubernetes values do (`k8s` followed by NUL), `lets_through` must decide based on the
-    type alone because the result is cached per type.
+    Some values contain text that only appears after decoding. The function `lets_through` recognises such values by
+    their first bytes, and they are accepted too. Its result is cached per type. If a value starts with a type header,
+    as Kubernetes values do (`k8s` followed by NUL), the function must therefore decide on the type alone.
     """
 
     needles: tuple[bytes, ...]

@@ -137,7 +137,9 @@ class _Walk:
                 alive.pop(key, None)
             else:
                 alive[key] = location
-        if self._is_whole:  # Only the first page can contain records at revision 0.
+        # When all revisions are read, the limits only exclude records at revision 0. These can occur only on the first
+        # page, so stop checking.
+        if self._is_whole:
             self._has_limits = False
         return False
 
@@ -219,8 +221,8 @@ def items(store: OpenedStore, alive: RecordLocations) -> Iterator[KeyValue]:
 
 
 def sifted_items(store: OpenedStore, alive: RecordLocations, sieve: Sieve) -> Iterator[KeyValue]:
-    """Yield the key-value records that pass the prefilter `sieve`. With `NativeLocations`, most non-matching records
-    are not read in full.
+    """Yield the key-value records that may match a search, according to the quick filter `sieve`. If the Rust index
+    (`NativeLocations`) is in use, most other records are skipped without being read in full.
     """
     found = alive.in_order()
     if isinstance(alive, NativeLocations) and (hits := _hits(store, sieve.needles)) is not None:

@@ -208,7 +208,9 @@ class StoredSource(Closing):
         return alive
 
     def _index_for_lookup(self, at: Revision) -> RecordLocations | None:
-        """Return the index of all keys at `at`, or None if this lookup should search the file. Repeated lookups build the index."""
+        """Return an index of all keys at revision `at`, or None if the caller should search the file instead. The index
+        is built only after several lookups at the same revision.
+        """
         if self._whole is not None and self._whole[0] == at:
             return self._whole[1]
         self._searches[at] += 1

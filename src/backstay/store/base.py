@@ -52,8 +52,11 @@ class Base:
     """A read-only view of a database's buckets. Methods raise `FormatError` if the B+ tree is corrupt."""
 
     def __init__(self, database: Database, before: Base | None = None, new_leaves: Sequence[PagePlace] = ()) -> None:
-        """Open a view of `database`. If `before` is given, the database must contain the records of `before` followed
-        by `new_leaves`, and only the new leaves are read.
+        """Open a view of `database`.
+
+        To avoid reading everything again after records were appended, pass the previous view as `before` and the added
+        leaf pages as `new_leaves`. Only those pages are then read. The database must contain the previous view's
+        records followed by the new pages.
         """
         self.database = database
         self._records: Bucket | None = database.bucket(schema.KEY)
@@ -139,8 +142,8 @@ class Base:
             yield from self._heads(self._lookup.first_page(main), _PAGES_AT_A_TIME, with_leases=False)
 
     def heads_by_page(self, *, with_leases: bool) -> Iterator[list[PackedHead]]:
-        """Yield record metadata in batches with packed revisions, which is faster than `heads`. Lease IDs are reported
-        as 0 unless `with_leases` is true.
+        """Yield the metadata of the records in batches, with each revision in packed form. This is faster than the
+        `heads` method. Lease IDs are reported as 0 unless `with_leases` is true.
         """
         return self._heads(0, _PAGES_AT_ONCE, with_leases=with_leases)
 

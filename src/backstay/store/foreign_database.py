@@ -14,17 +14,19 @@ NEXT_STEP_IF_FOREIGN = (
 )
 
 _MANY_WRITES = 16
-"""The mismatch threshold. If at least this many WAL writes are missing from the database, later changes to leases or
-users can no longer explain the difference.
+"""The number of WAL writes that must be missing from the database to show that the two do not match. A smaller
+difference could be explained by later changes to leases or users.
 """
 
 
 def why_foreign(state: StoreState, log: Log) -> str | None:
-    """Return a description of how the already applied WAL entries contradict the database, or None if they do not.
+    """Check that the database matches the WAL entries that were already applied to it. Return a description of the
+    contradiction, or None if there is none.
 
-    `state` is the database before later entries are replayed, and its index must include the keys in `log.earlier`.
-    Unlike rolling a backup forward, this check does not require positive evidence of a match, because the database and
-    the WAL were found in the same directory.
+    `state` is the database before later entries are replayed. Its key index must include the keys in `log.earlier`.
+
+    Rolling a backup forward requires positive evidence of a match. This check does not, because the database and the
+    WAL were found in the same directory.
     """
     if not log.earlier or log.earlier[-1].index != state.consistent_index:
         return None
@@ -53,11 +55,11 @@ def why_foreign(state: StoreState, log: Log) -> str | None:
 
 
 def _is_restored_into_new_cluster(state: StoreState, log: Log) -> bool:
-    """Check whether the database contains records that predate the first leader election, although the WAL was not
-    created by a restore.
+    """Check whether an existing database appears to have been placed in a new cluster's data directory. The sign is
+    that the database has records from before the first leader election, although the WAL was not created by a restore.
 
-    Other tools may produce such a directory, but once etcd has run on it, the database has applied the entry for that
-    election.
+    Other tools may produce such a directory. Once etcd has run on it, however, the database has applied the WAL entry
+    for that election.
     """
     has_only_members = log.earlier[0].index == 1 and all(entry.kind is not EntryType.NORMAL for entry in log.earlier)
     following = next((entry for entry in log.entries if entry.kind is EntryType.NORMAL), None)

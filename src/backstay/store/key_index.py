@@ -177,8 +177,8 @@ class KeyIndex:
         return known - self._lives.count_dead(start, end) - gained
 
     def keys_to_count(self, start: bytes, end: bytes | None, at: Revision) -> int:
-        """Return the number of keys that `count` would have to scan. This is 0 as long as all creations and deletions
-        since revision `at` are still tracked.
+        """Return the number of keys that `count` would have to scan for this range. No scan is needed, and the result
+        is 0, if the index still tracks every key creation and deletion since revision `at`.
         """
         return 0 if self._lives.remembers((at + 1) << MAIN_SHIFT) else self._keys.count(start, end)
 
@@ -382,8 +382,8 @@ class KeyLives:
         return not any(start <= key and (end is None or key < end) for key in self._keys[first:])
 
     def gained_since(self, packed: int, start: bytes, end: bytes | None) -> int | None:
-        """Return the number of creations minus deletions in [start, end) since the given packed revision, or None if
-        those changes are no longer tracked.
+        """Return the net change in the number of keys in [start, end) since the revision `packed`: keys created minus
+        keys deleted. Returns None if changes are no longer tracked that far back.
         """
         if not self.remembers(packed):
             return None

@@ -34,8 +34,8 @@ def load_into(state: StoreState, interest: Interest | None = None) -> None:
     state.term = _number(meta, schema.TERM)
     if schema.SEALING in meta:
         note = decode_sealing_note(meta[schema.SEALING])
-        # If another process has written to the file since the encryption metadata was saved, the file may contain
-        # unencrypted values.
+        # The encryption metadata is valid only for the consistent index at which it was saved. If another process has
+        # written to the file since then, the file may contain unencrypted values.
         state.sealing_note = note if note.consistent_index == state.consistent_index else note._replace(rule=b"")
     _load_tables(state, base, meta)
     leases = state.leases
@@ -48,11 +48,13 @@ def load_into(state: StoreState, interest: Interest | None = None) -> None:
 
 
 def _of_interest(heads: Iterable[PackedHead], interest: Interest, state: StoreState) -> Iterator[PackedHead]:
-    """Yield the records that `interest` needs. These are the records of the keys that it selects, the records that
-    attach a key to one of its leases, and all later records of a key while it is attached to a lease.
+    """Yield only the records that affect the keys and leases in `interest`:
+    * all records of the keys that it selects
+    * records that attach a key to one of its leases
+    * later records of a key, for as long as the key is attached to a lease
 
-    Leases are attached here instead of by the caller, because the same batch may contain a later record for the same
-    key.
+    This function attaches keys to their leases itself. It cannot leave that to the caller, because the same batch may
+    contain a later record for the same key.
     """
     for head in heads:
         _, key, lease = head

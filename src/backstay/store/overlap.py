@@ -47,7 +47,7 @@ _MOST_POSITIONS = 8
 _MOST_CONTENTS = 10_000
 _MOST_RANGES = 256
 _LATER_ENTRIES = 1_000
-"""The number of WAL entries after the overlap that are also examined."""
+"""The number of later WAL entries to examine, beyond those that both the WAL and the database contain."""
 
 _CHANGES_ACCESS = (
     requests.AuthEnable, requests.AuthDisable, requests.UserAdd, requests.UserDelete, requests.UserChangePassword,
@@ -63,39 +63,39 @@ class Overlap:
     contradiction: str = ""
     """The reason why the database and the WAL cannot share the same history, or empty if no contradiction was found."""
     unexplained: int = 0
-    """The number of writes at the start of the overlap that have no record in the database, although they were probably
-    not rejected.
+    """The number of WAL writes that etcd probably accepted but that have no record in the database, at the start of the
+    range that both files cover.
     """
     is_excused: bool = False
-    """Whether the match depends on an unverifiable assumption: that a write was rejected under access rules that have
-    since changed.
+    """Whether the database matches the WAL only if one assumes that etcd rejected a write. This cannot be verified,
+    because the access rules have changed since that write.
     """
     missing: int = 0
-    """The number of puts below the compact revision that have no record in the database, although they were probably
-    not rejected.
+    """The number of puts in the WAL that probably succeeded but have no record in the database. Only puts below the
+    compact revision are counted.
     """
     confirmed: int = 0
     """The number of revisions that were found in both the database and the WAL. Revisions that contain only deletions
     are not counted.
     """
     confirmed_after: int = 0
-    """The revision after which every revision of the database has been matched to the WAL."""
+    """The start of the verified range: every database revision above this one has been matched to the WAL."""
     lowest_start: int = 0
-    """The lowest revision that the database can have had before the oldest compared entry."""
+    """A lower bound on the database's revision just before the oldest WAL entry that was compared."""
     contents: dict[int, int] = field(default_factory=dict)
-    """A sample of the matched writes, mapping the hash of each key and value to the size of the value. The size is 0 if
-    several entries write the same key and value.
+    """A sample of the WAL writes that were matched to the database. It maps the hash of each key-value pair to the size
+    of the value, or to 0 if several WAL entries write the same pair.
     """
     alarms: dict[Alarm, bool] = field(default_factory=dict)
     leases: dict[int, bool] = field(default_factory=dict)
     """For each alarm or lease, whether the last WAL entry that affected it created it (True) or removed it (False)."""
 
     def is_distinctive(self, later: Iterable[bytes]) -> bool:
-        """Check whether the matched writes contain enough unique data, meaning data that is not repeated in the overlap
-        or in the `later` requests.
+        """Check whether the matched writes are distinctive enough to show a shared history. Only unique data counts: a
+        write is ignored if it is repeated among the matched writes or in the `later` requests.
 
-        A heartbeat that always writes the same value would match any position in any cluster, so it is not evidence of
-        a shared history. A single short value such as `true` is not sufficient either.
+        For example, a heartbeat that always writes the same value would match any position in any cluster. A single
+        short value such as `true` is not sufficient either.
         """
         repeated = {
             hash((put.key, put.value))
@@ -125,11 +125,12 @@ def index_lags(state: StoreState) -> bool:
 
 
 def compare(state: StoreState, backwards: Iterable[tuple[int, bytes]], later: Iterable[bytes]) -> Overlap:
-    """Compare the database in `state` with the WAL entries that it has applied, given in `backwards` as (index,
-    request) pairs, newest first.
+    """Check whether the database in `state` matches the WAL entries that it has already applied. Raises `FormatError`
+    if the database is corrupt.
 
-    `later` contains the subsequent requests. `state` must not have had any entries replayed onto it, and its index must
-    include the keys of the compared requests. Raises `FormatError` if the database is corrupt.
+    `backwards` contains the applied entries as (index, request) pairs, newest first. `later` contains the requests that
+    follow them in the WAL. No entries may have been replayed onto `state` yet, and its key index must include the keys
+    of the requests that are compared.
     """
     overlap = Overlap(confirmed_after=state.revision)
     rules = _Rules(state, overlap)
@@ -163,8 +164,10 @@ class _Put(NamedTuple):
 
 
 class _Write(NamedTuple):
-    """A WAL entry that may modify keys. If `request` is None, the entry is a single put, which is conditional on the
-    key's mod revision if `expected` is set.
+    """A WAL entry that may modify keys.
+
+    If `request` is None, the entry is a single put. If `expected` is also set, that put succeeds only if the key has
+    the expected mod revision.
     """
 
     puts: tuple[_Put, ...]
@@ -215,7 +218,9 @@ def _decoded(data: bytes, *, is_plain: bool) -> _Write | Message | None:
 
 
 class _Outcome(Enum):
-    """Whether an entry was accepted or rejected, judging by the leases, users, alarms and compactions in effect at the time."""
+    """Whether etcd accepted or rejected the request in a WAL entry. This is inferred from the leases, users, alarms and
+    compactions that were in effect at the time.
+    """
 
     ALLOWED = auto()
     PROBABLY_ALLOWED = auto()
@@ -228,19 +233,21 @@ class _Rules:
     def __init__(self, state: StoreState, overlap: Overlap) -> None:
         self._overlap = overlap
         self._probable = StoreState(state.base)
-        """A state with the database's access rules and the alarms that were probably active at the current entry."""
+        """An estimate of the store's state at the WAL entry being examined. It has the access rules from the database
+        and the alarms that were probably active at that entry.
+        """
         self._probable.access, self._probable.alarms = state.access, set(state.alarms)
         self._leases: set[int] = set(state.leases.granted)
         self._changed_leases: set[int] = set()
         self._compact_revision = state.compact_revision
         self._may_need_permission = state.access.enabled
         self._has_changed = False
-        """Whether access rules or alarms have changed since the current entry, in which case the entry may have been rejected."""
+        """Whether access rules or alarms changed after the WAL entry being examined. If so, etcd may have rejected that entry."""
         self.has_access_changed = False
 
     def undo_later(self, later: Iterable[bytes]) -> None:
-        """Account for later entries that may already be reflected in the database, because they may have granted leases
-        or cleared alarms.
+        """Account for the effects of later WAL entries, which may already have been applied to the database. If they
+        granted leases or cleared alarms, the database no longer shows the leases and alarms that earlier entries saw.
         """
         seen: set[Alarm] = set()
         for data in islice(later, _LATER_ENTRIES):
@@ -302,8 +309,9 @@ class _Rules:
         elif isinstance(body, _CHANGES_ACCESS):
             self._may_need_permission |= isinstance(body, requests.AuthDisable)
             self.has_access_changed |= self._may_need_permission
-            # With authentication enabled, a request made before an effective auth change has an outdated auth revision
-            # and is already treated as rejected.
+            # An auth change may explain why an earlier request was rejected. This need not be recorded if
+            # authentication is enabled: a request made before an effective change has an outdated auth revision, so it
+            # is already treated as rejected.
             self._has_changed |= self._may_need_permission and not self._probable.access.enabled
 
 
@@ -338,24 +346,28 @@ class _PastState(StoreState):
         return super().keys(within, self.revision)
 
     def read_all(self, keys: Iterable[bytes], at: Revision | None = None) -> list[KeyValue]:
-        return []  # The records are only needed to build responses, which are not used here.
+        return []  # Records are read only to build a response, and the response is not used here.
 
     def append(self, records: list[mvcc.Record]) -> None:
         pass
 
 
 class _History:
-    """Tracks the revisions that the database may have had before each WAL entry, going back as far as the compact revision."""
+    """Works backwards through the WAL and tracks which revisions the database could have been at before each entry. It
+    goes back no further than the compact revision.
+    """
 
     def __init__(self, state: StoreState, overlap: Overlap) -> None:
         self._overlap = overlap
         self._past = _PastState(state)
         self._newest, self._oldest = state.revision, max(state.compact_revision, EMPTY_STORE)
         self._positions: dict[int, int] = {state.revision: 0}
-        """Maps each candidate revision to the number of writes without a matching record since its last match."""
+        """The revisions that the database may have had at the current WAL entry. Each maps to the number of WAL writes
+        that had no matching database record since the last write that matched.
+        """
         self._unexcused: set[int] = {state.revision}
-        """The candidate revisions that do not rely on a write having been rejected under unknown access rules (see
-        `Overlap.is_excused`).
+        """The candidate revisions that match the WAL without an unverifiable assumption. The others match only if a
+        write was rejected under access rules that have since changed (see `Overlap.is_excused`).
         """
         self._is_pruned = False
         self._revisions = _revisions_backwards(state)
@@ -365,18 +377,20 @@ class _History:
 
     @property
     def is_left(self) -> bool:
-        """Whether the most recently processed entry may have written the compact revision. If so, the data before that
-        entry is no longer available.
+        """Whether the backward walk through the WAL may have reached the entry that wrote the compact revision. The
+        data from before that entry is no longer available.
         """
         return self._overlap.lowest_start < self._oldest
 
     @property
     def highest(self) -> int:
-        """The highest revision that the database can have had before the most recently processed entry."""
+        """An upper bound on the database's revision just before the WAL entry that was processed last."""
         return self._newest if self._is_pruned else max(self._positions)
 
     def step_back(self, index: int, write: _Write, outcome: _Outcome, has_access_changed: bool) -> bool:
-        """Step back to the state before a WAL entry. Return False if no candidate revision is consistent with the entry."""
+        """Move the backward comparison past one WAL entry, working out which revisions the database can have had before
+        that entry. Return False if the entry does not fit any of the revisions that were still possible.
+        """
         overlap, before, unexcused = self._overlap, dict[int, int](), set[int]()
         for revision, unexplained in self._positions.items():  # The revisions are in ascending order.
             reached = []
@@ -419,7 +433,8 @@ class _History:
             return bool(records) and self._past.changes(write, revision - 1) == records
         self._past.revision = Revision(revision - 1)
         deleted = [self._past.read(key) for key, value, _ in records if value is None]
-        # The index may not contain the keys of a lease that no longer exists.
+        # Accept deleted keys that cannot be looked up, because the index may not contain the keys of a lease that no
+        # longer exists.
         return 0 < len(deleted) == len(records) and all(
             not item or item.lease == write.revoked_lease for item in deleted
         )
@@ -431,8 +446,10 @@ class _History:
 
 
 def _may_have_written(write: _Write, left: list[_Change]) -> bool:
-    """Check whether `write` could have produced the compact revision. `left` contains the records of that revision that
-    survived compaction, which include all of its puts.
+    """Check whether `write` could have produced the revision at which the database was compacted.
+
+    Compaction may have removed that revision's deletions, but it keeps all of its puts. `left` contains the records
+    that remain.
     """
     if not left:
         return bool(write.deletions or write.revoked_lease)
@@ -476,21 +493,24 @@ def _confirm(overlap: Overlap, records: list[_Change]) -> None:
 
 
 class _Survivors:
-    """Compares the records that survived compaction with the last WAL write to each of their keys.
+    """Checks the compacted part of a database against the WAL. Each record that survived compaction is compared with
+    the last WAL write to its key.
 
-    Only a lower and an upper bound are known for the revision after each entry. `later` is the entry that may have
-    written the compact revision.
+    In this part, the exact revision after each WAL entry is unknown, so a lower and an upper bound are used instead.
+    `later` is the WAL entry that may have created the compact revision.
     """
 
     def __init__(self, state: StoreState, overlap: Overlap, highest: int, later: _Write) -> None:
         self._state, self._overlap, self._highest = state, overlap, highest
         self._settled: set[bytes] = set()
-        """Keys whose final state may have been determined by a later entry."""
+        """The keys whose final value or deletion may come from a later WAL entry than the one being checked."""
         self._deleted: set[KeyRange] = set()
         self._note_deletions(later)
 
     def step_back(self, index: int, write: _Write, outcome: _Outcome, has_access_changed: bool) -> bool:
-        """Step back to the state before a WAL entry. Return False if the database contradicts the entry."""
+        """Move back past one WAL entry while walking the WAL in reverse, and check the entry against the database.
+        Return False if the database contradicts the entry.
+        """
         overlap, state = self._overlap, self._state
         is_sure = write.is_unconditional and outcome is _Outcome.ALLOWED
         for put in write.puts:
@@ -520,8 +540,8 @@ class _Survivors:
         return True
 
     def check_others(self) -> None:
-        """Check that the WAL contains a write for every record that survived compaction and is definitely newer than
-        the oldest WAL entry.
+        """Check that the WAL accounts for the records that survived compaction. Each record that is definitely newer
+        than the oldest WAL entry must have a matching write in the WAL.
 
         Call this after the oldest entry has been processed.
         """

@@ -56,12 +56,14 @@ class ReadView:
 
 
 class UnreadRows(NamedTuple):
-    """The rows of a response that are read later by `range_slices`."""
+    """The part of a range response that has not been read yet. `range_slices` reads these rows later."""
 
     view: ReadView
     request: requests.Range
     is_counted: bool = True
-    """Whether the response's total key count is already known. If not, the keys are also counted in slices."""
+    """Whether the response's total key count is already known. If not, `range_slices` also counts the keys, one slice
+    at a time.
+    """
 
 
 class ReadBudget:
@@ -77,8 +79,8 @@ class ReadBudget:
         """The lowest revision that deferred reads still need, or None if no reads were deferred."""
 
     def spend(self, keys: int, at: Revision) -> bool:
-        """Deduct `keys` from the budget. Return False if the budget is too small, in which case the keys must be read
-        later at revision `at`.
+        """Deduct `keys` from the number of keys that this request may read immediately. Return False if the remaining
+        budget is too small. The read must then be deferred and performed later at revision `at`.
         """
         if keys <= self.keys:
             self.keys -= keys

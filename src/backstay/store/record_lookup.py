@@ -26,8 +26,8 @@ class RecordLookup:
     """An index of the leaf pages in the `key` bucket. The constructor reads all branch pages and raises `FormatError`
     if they are corrupt.
 
-    If no records have been removed, pass the index of the previous database as `before`, and only the leaves in `new`
-    are read.
+    If no records have been removed since the previous database, its index can be extended instead. Pass that index as
+    `before` and the added leaves as `new`; only the added leaves are then read.
     """
 
     def __init__(
@@ -45,7 +45,7 @@ class RecordLookup:
         unavailable or cannot parse a page.
         """
         self._earlier_versions: tuple[native.extension.KeyVersions | None, int] = (None, 0)
-        """The version table inherited from the previous index, and the number of leaves that it covers."""
+        """The table of key versions taken over from the previous index, and the number of leaf pages that the table covers."""
         leaves: Iterable[PagePlace] = records.leaf_pages()
         if before is not None and before.pages:
             self._starts, self.pages, leaves = before._starts[:], before.pages[:], new
@@ -59,7 +59,9 @@ class RecordLookup:
         self._find = native.extension.find_record if native.absent is None and self.pages else None
 
     def load_versions(self) -> None:
-        """Populate `versions`, reading only the leaves that the previous index did not cover."""
+        """Load the table of key versions (`versions`). The previous index's table is reused, so only the leaf pages
+        that it does not cover are read.
+        """
         if self._find is not None:
             earlier, count = self._earlier_versions
             table, new = earlier or native.extension.KeyVersions(), self.pages[count:]

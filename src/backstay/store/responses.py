@@ -27,7 +27,9 @@ class RangeAnswer(NamedTuple):
     more: bool = False
     total: int = 0
     unread: UnreadRows | None = None
-    """The deferred read that replaces `items` and `more` if the range exceeded the request's `ReadBudget`."""
+    """The rows that still have to be read, if the range had more keys than the request may read immediately
+    (`ReadBudget`). If this is set, it takes the place of `items` and `more`.
+    """
 
 
 class DeleteAnswer(NamedTuple):
@@ -39,7 +41,9 @@ class DeleteAnswer(NamedTuple):
     deleted: int = 0
     previous: tuple[KeyValue, ...] = ()
     unread: UnreadRows | None = None
-    """The deferred read that replaces `previous` if the range exceeded the request's `ReadBudget`."""
+    """The previous key-value pairs, to be read later. This is set instead of `previous` if the range has more keys than
+    the request may read immediately (see `ReadBudget`).
+    """
 
 
 class TxnAnswer(NamedTuple):

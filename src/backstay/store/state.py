@@ -189,7 +189,8 @@ class StoreState:
 
     def frozen_rows(self) -> Collection[Row]:
         """Return a copy of the in-memory records that another thread can read while the state is being modified."""
-        # Copy the dictionary, because building a list would allocate a tuple for each record.
+        # Copying the dictionary is cheaper than building a list of its items, which would allocate a tuple for each
+        # record.
         return self._recent.copy().items()
 
     def read(self, key: bytes, at: Revision | None = None) -> KeyValue | None:
@@ -287,12 +288,13 @@ class StoreState:
         return self.put_over(self.read(key), key, value)
 
     def put_over(self, before: KeyValue | None, key: bytes, value: bytes) -> KeyValue:
-        """Put a key like `put_plain`, for callers that have already read the key. `before` is its current record, or
-        None if it does not exist.
+        """Put a key that the caller has already read, without looking it up again. `before` is the key's current
+        record, or None if the key does not exist. In all other respects, this is the same as `put_plain`.
         """
         main = self.revision + 1
         fields = (key, main, main, 1, value, 0)
-        # Reuse `before[0]`, which equals `key`, so that all records of a key share one object and use less memory.
+        # Use the key object from the previous record (`before[0]`) instead of `key`. They are equal, and sharing one
+        # object between all records of a key saves memory.
         if before is not None:
             fields = (before[0], before[1], main, before[3] + 1, value, 0)
         item = _new_item(KeyValue, fields)
@@ -306,9 +308,9 @@ class StoreState:
     def compact_in_steps(self, keys_per_step: int) -> Iterator[None]:
         """Incrementally remove compacted records from the index, yielding after each step.
 
-        The records themselves remain in the database file and in memory until a checkpoint rewrites the file. The file
-        may contain older records of the same key, so dropping only the newer ones would create a version gap (see
-        `formats.record_scan`).
+        The records themselves remain in the database file and in memory until a checkpoint rewrites the file. The
+        records in memory cannot be dropped earlier, because the file may contain older records of the same key.
+        Dropping only the newer ones would leave a gap in the key's version numbers (see `formats.record_scan`).
         """
         at = self.compact_revision
         for removed in self.index.compact_in_steps(at, keys_per_step):
@@ -329,8 +331,8 @@ class StoreState:
         return self.frozen_pages()()
 
     def frozen_pages(self) -> Callable[[], Iterator[RecordPage]]:
-        """Capture the current records and return a function that iterates over them like `pages`. Another thread can
-        call the function while the state is being modified.
+        """Capture the current records and return a function that iterates over them in the same way as `pages`. The
+        function can safely be called from another thread while the state is being modified.
         """
         return partial(record_pages, self.base, self.frozen_rows())
 
@@ -377,7 +379,9 @@ class StoreState:
         return None
 
     def _changed_items(self, bucket: bytes) -> dict[bytes, bytes]:
-        """Return the elements that the in-memory state overrides in a bucket that may also contain other elements."""
+        """Return the keys and values from the in-memory state that override those stored in `bucket`. The bucket may
+        also contain other keys.
+        """
         items: dict[bytes, bytes] = {}
         if bucket == schema.AUTH:
             items[schema.AUTH_ENABLED] = b"\1" if self.access.enabled else b"\0"

@@ -95,7 +95,8 @@ class WriteBatch:
         view = self if self._newest else self._state
         if (unread := self._postpone(request)) is None:
             return range_request.read_range(view, request)
-        # If counting is also deferred, drop the range end so that the request is only validated.
+        # The rows will be read later. If the keys will also be counted later, drop the range end so that this read only
+        # validates the request.
         counted = replace(request, count_only=True, range_end=request.range_end if unread.is_counted else b"")
         return range_request.read_range(view, counted)._replace(unread=unread)
 

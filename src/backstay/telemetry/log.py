@@ -57,8 +57,8 @@ def log_request(
 ) -> Iterator[Stopwatch]:
     """Log the request made in the `with` block, including its duration and any error.
 
-    Exceptions in `routine` are treated as normal responses. The messages of exceptions in `quoted` are safe to log, as
-    are the messages of backstay's own errors.
+    `routine` lists the exception types that are logged as normal responses rather than failures. `quoted` lists the
+    exception types whose messages are safe to log. The messages of backstay's own errors are always safe to log.
     """
     stopwatch = Stopwatch()
     try:

@@ -76,10 +76,10 @@ def _parts(text: str) -> list[tuple[Fraction, str]] | None:
 
 
 def _in_one_unit(parts: list[tuple[Fraction, str]]) -> Length | None:
-    """Sum the parts and express the total in the largest unit that gives an integer. Return None if there is no such
-    unit.
+    """Add up the parts of a duration, such as `1h` and `30m`, and express the total in the largest unit that gives a
+    whole number. Return None if there is no such unit.
 
-    A single integer part keeps its original unit.
+    A duration that consists of a single whole number keeps its original unit.
     """
     if len(parts) == 1 and parts[0][0].denominator == 1:
         return Length(int(parts[0][0]), parts[0][1])

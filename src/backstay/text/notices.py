@@ -16,7 +16,7 @@ class Routine(str):
 
 
 class NoticeFields(TypedDict):
-    """The two fields in which a plan stores its notices."""
+    """The two fields of a plan that contain its notices to the user: `notices` and `routine_notices`."""
 
     notices: tuple[str, ...]
     routine_notices: tuple[str, ...]
@@ -41,7 +41,9 @@ def notice_fields(notices: Iterable[str]) -> NoticeFields:
 
 
 def notices_of(plan: WithNotices, prefix: str = "") -> list[str]:
-    """Return a plan's notices with `prefix` prepended and the `Routine` type restored. This is the inverse of `notice_fields`."""
+    """Return a plan's notices, each with `prefix` prepended. Informational notices are converted back to the `Routine`
+    type. This is the inverse of `notice_fields`.
+    """
     return [Routine(prefix + one) if one in plan.routine_notices else prefix + one for one in plan.notices]
 
 

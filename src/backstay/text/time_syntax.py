@@ -83,8 +83,8 @@ class Span(NamedTuple):
         return timedelta(0) <= time - self.begin < (self.length or self.precision)
 
     def admits(self, time: datetime) -> bool:
-        """Check whether a backup taken at `time` is a candidate, because it either falls within the interval or
-        precedes the specified instant.
+        """Check whether a backup taken at `time` may be selected. It may if it falls within the specified interval. If
+        the user specified an instant instead of an interval, earlier backups may be selected too.
         """
         return self.names(time) or (not self.length and time <= self.begin)
 

@@ -13,10 +13,11 @@ from backstay.verdict.writes import has_open_break, lacks_writes
 
 
 def members_to_confirm(state: ClusterState, replaced: Iterable[MemberState], kept: Members = ()) -> Members:
-    """Return the members whose data must not be replaced unless the operator confirms by typing a member's name.
+    """Return the members whose data may be replaced only after the operator confirms by typing a member's name.
 
-    A member in `replaced` is included if it is serving requests, unless it is known to have lost all of its keys. It is
-    also included if it has acknowledged writes that the `kept` members are missing.
+    A member in `replaced` requires confirmation in either of these cases:
+    * It is serving requests and is not known to have lost all of its keys.
+    * It has acknowledged writes that are missing from the members whose data is kept (`kept`).
     """
     return tuple(
         member
@@ -44,11 +45,12 @@ def lacks_data(member: MemberState) -> bool:
 
 
 def _has_lost_everything(state: ClusterState, member: MemberState) -> bool:
-    """Check whether a serving member has no user keys, although a backup or another member shows that it used to have
-    some.
+    """Check whether a member that is serving requests has lost all of its user keys. The member must be empty, and a
+    backup or another member must show that it used to have keys. Being empty is not enough, because a cluster used as a
+    queue can legitimately be empty.
 
-    This is the only case in which a serving member can be replaced without confirmation, because no data is lost. An
-    empty keyspace alone is not sufficient, because a cluster used as a queue can legitimately be empty.
+    This is the only case in which such a member can be replaced without the operator's confirmation, because it has no
+    data to lose.
     """
     alone = (member,)
     is_proven = has_open_break(state, alone) or any(lacks_writes(state, alone, other) for other in state.members)

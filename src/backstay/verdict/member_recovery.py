@@ -1,4 +1,6 @@
-"""Determines how to recover the local member when it cannot simply rejoin the cluster and the backups have not been compared."""
+"""Determines how to recover the local member if it cannot simply rejoin the cluster. These rules apply when the backups
+have not been compared.
+"""
 
 from collections.abc import Collection
 from enum import Enum, auto
@@ -21,7 +23,9 @@ class MemberRecovery(Enum):
 
 
 def choose_member_recovery(state: ClusterState, peers: Collection[str]) -> tuple[MemberRecovery, MemberState]:
-    """Return the recovery step for the first (local) member of `state`, and the member to which the step refers.
+    """Decide how to recover the local member, which is the first member in `state`. Return the action and the member
+    that the action refers to.
+
     `peers` contains the names of the other members that the local member knows about.
     """
     own = state.members[0]

@@ -25,8 +25,8 @@ def serving_clusters(members: Iterable[MemberState]) -> list[Members]:
 
 
 def serve_together(one: MemberState, other: MemberState) -> bool:
-    """Check whether two members are distinct members of the same cluster. An unknown member list or ID is not treated
-    as a mismatch.
+    """Check whether `one` and `other` are two different members of the same cluster. If a member list or member ID is
+    unknown, the checks that need it are assumed to pass.
     """
     if not (one.lists and other.lists):
         return True
@@ -39,7 +39,9 @@ def serve_together(one: MemberState, other: MemberState) -> bool:
 
 
 def serving_without(member: MemberState, members: Iterable[MemberState]) -> Members:
-    """Return the other members that are serving requests, excluding those that serve in the same cluster as `member`."""
+    """Return the members that are serving requests separately from `member`. If `member` is serving requests too, the
+    other members of its cluster are excluded.
+    """
     others = (other for other in members if other is not member and other.serves)
     return tuple(other for other in others if not (member.serves and serve_together(member, other)))
 
@@ -102,8 +104,10 @@ def can_be_joined(group: Members) -> bool:
 
 
 def find_stranger(state: ClusterState, first: MemberState, source: Source | None) -> MemberState | None:
-    """Return a member that has data but does not belong to the cluster of `first` and `source`, or None. This protects
-    the data on a host that was specified by mistake.
+    """Return a member that has data from a different cluster, or None if there is no such member. The expected cluster
+    is the one to which the member `first` and the recovery source belong.
+
+    This protects the data on a host that the operator specified by mistake.
     """
     addresses = {member.host: _addresses(member.lists, member.peer_urls) for member in state.members}
     ours = addresses[first.host] | _addresses(source.members if source else ())
@@ -137,10 +141,10 @@ def _addresses(members: Iterable[Member], own: Iterable[str] = ()) -> set[str]:
 
 
 def _was_restored_from(state: ClusterState, member: MemberState, first: MemberState) -> bool:
-    """Check whether `member` was restored from the data of `first`.
+    """Check whether `member` was restored from the data of the member `first`.
 
-    A restore without flags lists only the default peer URL, so the data itself is the only indication of which cluster
-    the member came from.
+    After a restore without flags, the member list contains only the default peer URL. Comparing the data is then the
+    only way to tell which cluster the member came from.
     """
     theirs, ours = state.data_of(member), state.data_of(first)
     if _addresses(member.lists) or theirs is None or theirs.state is None or ours is None or ours.state is None:

@@ -13,20 +13,21 @@ from backstay.verdict.writes import lacks_writes
 
 
 def cut_off_members(state: ClusterState, groups: list[Members]) -> Members:
-    """Return the members that would serve requests if they could reach the others. `groups` contains the members that
-    are currently serving.
+    """Return the members that are not serving requests only because they cannot reach the others. `groups` contains the
+    members that are currently serving.
 
-    A member is included only if restoring connectivity would produce a single working cluster: either a serving
-    majority lists it, or it forms a majority with other disconnected members. If there are no such members, return the
-    serving members that cannot reach each other instead.
+    A member is included only if restoring connectivity would produce a single working cluster. It must therefore be in
+    the member list of a serving majority, or form a majority with other disconnected members.
+
+    If no member qualifies, return the serving members that cannot reach each other.
     """
     waiting = [member for member in state.members if not member.serves and _runs_with_valid_data(state, member)]
     if not groups:
         waiting = [_with_list(member, state.members[0]) for member in waiting]
         clusters = (tuple(other for other in waiting if _list_each_other(member, other)) for member in waiting)
         return next((cluster for cluster in clusters if _would_serve_its_data(state, cluster)), ())
-    # If a member with divergent writes reconnected, Raft would mix the two histories. That case is treated as a
-    # conflict instead (row 3 of the decision table).
+    # Exclude members that have writes which the running cluster does not have. If such a member reconnected, Raft would
+    # mix the two histories, so this case is treated as a conflict instead (row 3 of the decision table).
     listed = [member for member in waiting if _list_each_other(member, groups[0][0])]
     listed += (member for member in state.members if _is_cut_off_learner(state, member, groups[0][0]))
     cut_off = tuple(member for member in listed if not any(lacks_writes(state, group, member) for group in groups))
@@ -34,11 +35,11 @@ def cut_off_members(state: ClusterState, groups: list[Members]) -> Members:
 
 
 def _with_list(member: MemberState, observer: MemberState) -> MemberState:
-    """Return `member` with the cluster ID and member list of `observer` if it responds but withholds its own list. It
-    is then assumed to be the member that `observer` lists at the same address.
+    """Fill in the cluster ID and member list of a member that responds but does not reveal its list. The values are
+    copied from `observer`, on the assumption that this is the member that `observer` lists at the same address.
 
-    With authentication enabled, etcd returns the member list only after a login, which requires quorum. An unknown
-    member list must not trigger a recovery.
+    With authentication enabled, etcd returns the member list only after a login, which requires quorum. The list can
+    therefore be unavailable, and that alone must not trigger a recovery.
     """
     is_withheld = member.keeps_running and not (member.is_examined or member.lists or member.cluster_id)
     return replace(member, cluster_id=observer.cluster_id, lists=observer.lists) if is_withheld else member
@@ -57,10 +58,11 @@ def _runs_with_valid_data(state: ClusterState, member: MemberState) -> bool:
 
 
 def _is_cut_off_learner(state: ClusterState, member: MemberState, serving: MemberState) -> bool:
-    """Check whether `member` is a learner in the cluster of `serving` and has a failed peer connection.
+    """Check whether `member` is a learner that is cut off from its peers. It must be listed as a learner by the healthy
+    member `serving`, and have a failed peer connection.
 
-    A failed connection is the only sign of a network problem here, because a learner does not serve requests even when
-    it can reach all members.
+    A learner does not serve requests even when it can reach all members, so a failed connection is the only sign that
+    it has a network problem.
     """
     is_learner = is_listed_by(member, serving) and any(one.id == member.id and one.is_learner for one in serving.lists)
     return is_learner and _runs_on_its_data(member) and _has_blocked_link(state, member)
@@ -87,8 +89,8 @@ def _would_serve_its_data(state: ClusterState, cluster: Members) -> bool:
 
 
 def _list_each_other(member: MemberState, other: MemberState) -> bool:
-    """Check whether the two members belong to the same Raft cluster, with `member` as a voter, and are listed at the
-    peer URLs on which they listen.
+    """Check whether the two members belong to the same Raft cluster and `member` is a voting member. The member list
+    must also have the peer URLs on which both members actually listen.
     """
     voters = {listed.id for listed in other.lists if not listed.is_learner}
     return member.id in voters and is_listed_by(other, member) and can_be_joined((member, other))

@@ -1,5 +1,5 @@
-"""Selects the best recovery sources across all hosts, by discarding every source whose data another source already
-contains. The basic rule is in `history.heads`, and this module adds information from Raft.
+"""Selects the best sources to recover from, across all hosts. A source is discarded if another source already contains
+all of its data. `history.heads` implements this basic rule, and this module refines it with information from Raft.
 """
 
 from bisect import bisect_right
@@ -34,8 +34,8 @@ def best_sources(state: ClusterState) -> list[Source]:
 
 
 def unread_sources(state: ClusterState, best: Sequence[Source]) -> list[Source]:
-    """Return the sources that may be better than `best` but cannot be read without a private key. Sources on the same
-    host as the first entry of `best` are listed first.
+    """Return the recovery sources that need a private key to be read and may be better than the best readable sources
+    (`best`). Those on the same host as the first source in `best` come first.
     """
     first = next(iter(best), None)
     unread = [source for source in state.sources if source.state is None and source.is_locked]
@@ -64,12 +64,14 @@ def has_overruled(later: Source, cut_off: Source) -> bool:
 
 
 def replaces_salvage(state: ClusterState, whole: Source, salvage: Source) -> bool:
-    """Check whether `whole` contains every write in a member's salvaged data. Revisions cannot be used for this because
-    a salvage estimates some of them.
+    """Check whether the complete source `whole` contains every write in the data salvaged from a member.
 
-    All entries of a term come from the same leader, so the longer WAL contains the shorter one. The keys must also
-    match, because a wiped cluster can reach the same term. A data directory that backstay has moved aside is not part
-    of the current WAL, so its revision is compared instead.
+    A salvage estimates some revisions, so the WALs are compared instead. All entries of a Raft term come from the same
+    leader, so if both WALs end in the same term, the longer one contains the shorter one. A wiped cluster can reach the
+    same term, so `whole` must also contain the salvaged keys.
+
+    The exception is a data directory that backstay has moved aside. The member's current WAL does not cover that
+    directory, so revisions are compared.
     """
     if whole.state is None or salvage.state is None or whole.log is None:
         return False
@@ -84,8 +86,11 @@ def replaces_salvage(state: ClusterState, whole: Source, salvage: Source) -> boo
 
 
 def _is_given_up(source: Source, state: ClusterState) -> bool:
-    """Check whether `source` can be ruled out because other data contains it, it is unintentionally empty or the
-    operator has rejected it.
+    """Check whether `source` can be ruled out for the recovery. This is the case if:
+
+    * Another source already contains its data.
+    * It is empty, and the operator did not intend that.
+    * The operator has rejected it.
     """
     assert source.state is not None
     members = [other for other in state.sources if other.is_own and other.state is not None]
@@ -97,7 +102,8 @@ def _is_given_up(source: Source, state: ClusterState) -> bool:
         return True
     if source.is_own:
         return any(has_overruled(other, source) for other in members)
-    # A data directory that was moved aside may contain data that is missing from a salvage of the recovered member.
+    # This data directory was moved aside, but it may still be needed. If the recovered member's data could only be
+    # salvaged in part, the directory may contain data that the salvage is missing.
     if source.is_set_aside:
         whole = (other for other in members if other.state and not (other.is_replaced or other.state.is_partial))
         recoveries = (one for other in whole for one in other.fingerprint.recoveries)
@@ -107,11 +113,14 @@ def _is_given_up(source: Source, state: ClusterState) -> bool:
 
 
 def _may_add_to(unread: Source, best: Source, state: ClusterState) -> bool:
-    """Check whether `unread`, which cannot be read without a private key, may contain writes that are missing from `best`."""
-    # The source is a backup onto which a member's WAL would be replayed, so compare the WAL positions.
+    """Check whether an encrypted source may contain writes that are missing from the best source. The encrypted source
+    (`unread`) cannot be read without a private key.
+    """
+    # If the unreadable source is a backup plus a member's WAL, check whether that WAL extends further than the WAL on
+    # the host of `best`.
     if unread.log is not None:
         return unread.log.last > state.member_on(best.host).log.last
-    # A complete WAL contains everything that is in the change archive.
+    # If `best` has a complete WAL, it already contains every write that is in the change archive.
     return not (unread.is_archive and best.is_complete)
 
 
@@ -126,7 +135,9 @@ def _preference(source: Source) -> tuple[bool, bool, EntryId]:
 
 
 def _up_to(state: Fingerprint, revision: int) -> Fingerprint:
-    """Return the fingerprint `state` as of `revision`, as far as it can be reconstructed from its records."""
+    """Return an approximation of the fingerprint (the revisions and hashes of the data) at an earlier `revision`. It is
+    built by dropping the later records from `state`.
+    """
     old = state.records
     assert old is not None
     end = bisect_right(old.mains, revision)

@@ -45,7 +45,7 @@ class Unfinished(Enum):
     RECOVERY = "recovery"
     ROLLBACK = "rollback"
     JOIN = "join"
-    """An unfinished join, which can only be completed while the cluster is serving requests."""
+    """The host has started to join a cluster. It can only finish joining while that cluster is serving requests."""
 
 
 class EntryId(NamedTuple):
@@ -88,8 +88,8 @@ class BlockedLink(NamedTuple):
 
 
 class DataHash(NamedTuple):
-    """A member's HashKV. All members are queried at the same revision, and a member that does not have that revision
-    reports its latest one.
+    """A member's HashKV. All members are asked for the hash at the same revision. A member that does not have that
+    revision returns the hash at its latest revision instead.
     """
 
     revision: int
@@ -121,8 +121,8 @@ class MemberState:
     log: RaftLog = RaftLog()  # noqa: RUF009 - immutable
     hash: DataHash | None = None
     open_break: str = ""
-    """Evidence of an unacknowledged history break: the data that the member serves does not follow on from its host's
-    backups. Empty if there is none.
+    """Evidence of data loss that no operator has acknowledged yet: the data that the member serves does not follow on
+    from the backups taken on its host. Empty if there is no such evidence.
     """
     obstacle: str = ""
     """The reason why the member cannot start or connect, if the cause is not its data."""
@@ -195,7 +195,7 @@ class Source:
     values: array[int] | None = None
     """A hash of each key and its value. These hashes are only computed when the operator has to choose between sources."""
 
-    # Origin (none of these flags is set for a plain backup or a file)
+    # Where the source comes from. All of these flags are false for an ordinary backup or a file.
     is_own: bool = False
     """Whether the source is the current data directory of the host's member."""
     is_set_aside: bool = False
@@ -217,14 +217,16 @@ class Source:
     is_replaced: bool = False
     """Whether this source's data is contained in another source on the same host."""
     agreeing: tuple[str, ...] = ()
-    """The hosts whose members are confirmed by a hash or fingerprint to share this source's history."""
+    """The hosts whose members have the same history as this source, as confirmed by comparing their HashKV or their
+    fingerprints (hashes of records and keys).
+    """
     disagreeing: tuple[str, ...] = ()
     """The hosts whose members are confirmed to have a different history from this source."""
 
     @classmethod
     def of_member(cls, host: str, fingerprint: Fingerprint) -> Source:
-        """Create a source that represents a member's data, for comparison only, when the observer cannot recover from
-        that data.
+        """Create a source that represents a member's data, so that the data can be compared with other sources. Use
+        this when the caller cannot recover the cluster from that data.
         """
         return cls(host=host, name=f"the data on {host}", state=KnownState(fingerprint=fingerprint), is_own=True)
 
@@ -249,14 +251,14 @@ def at_revision(revision: int) -> Fingerprint:
 class ClusterState:
     """The observed state of a cluster: its members and the data sources from which it could be recovered.
 
-    A serving member's data keeps changing, so it must be read last. Otherwise a stopped member could appear to be ahead
-    of it.
+    Callers must inspect the members that are serving requests last, because their data keeps changing. If such a member
+    were inspected first, a stopped member could appear to have newer data.
     """
 
     members: tuple[MemberState, ...]
     sources: tuple[Source, ...] = ()
     has_all_sources: bool = False
-    """Whether every examined host has been searched for backups. `doctor` does not perform this search."""
+    """Whether backups have been looked for on all of the examined hosts. `doctor` does not look for them."""
     max_key_loss: float = MAX_KEY_LOSS
 
     def member_on(self, host: str) -> MemberState:
@@ -283,9 +285,10 @@ class ClusterState:
         return data is not None and (data.fingerprint.is_empty or data.is_fresh)
 
     def is_reinstallation(self, source: Source) -> bool:
-        """Check whether `source` is a freshly installed cluster that has taken the place of an earlier one.
+        """Check whether `source` is a freshly installed cluster that has replaced an earlier one.
 
-        If no other source exists, a cluster without workloads is still worth recovering.
+        Having no workloads is not enough: another source must contain the earlier cluster. If there is no other source,
+        even a cluster without workloads is worth recovering.
         """
         if not source.is_fresh or source.state is None:
             return False

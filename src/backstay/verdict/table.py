@@ -45,7 +45,9 @@ from backstay.verdict.writes import has_open_break, lacks_writes, newer_member, 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Request:
-    """The operator's recovery request. It narrows the available choices but does not disable any checks."""
+    """The recovery that the operator has requested. A request limits which recoveries can be chosen, but it does not
+    disable any checks.
+    """
 
     source: Source | None = None
     """The data that all members should have after the recovery."""
@@ -59,20 +61,22 @@ NO_REQUEST = Request()
 
 
 def decide(state: ClusterState, request: Request = NO_REQUEST) -> Verdict:
-    """Diagnose the cluster in `state` and determine which members must change, using the first matching row of the
-    decision table.
+    """Diagnose the cluster in `state` and determine which members must change. The first matching row of the decision
+    table determines the result.
 
-    If `request` specifies a source and neither `Finish` nor `Repair` applies, the result is the smallest change that
-    gives all members that data. Otherwise, the result does not discard any acknowledged write that is visible in
-    `state`. If data loss is unavoidable, the result is `Choose` and the operator decides.
+    An unfinished recovery (`Finish`) or a member that may be repairable (`Repair`) takes precedence. Next, if `request`
+    specifies a source, the result is the smallest change that gives all members that source's data.
+
+    In every other case, the result preserves all acknowledged writes that are visible in `state`. If that is
+    impossible, the result is `Choose`, which leaves the decision to the operator.
     """
     groups = _serving_groups(state)
     if begun := tuple(one for one in state.members if one.unfinished in (Unfinished.RECOVERY, Unfinished.ROLLBACK)):
         return Finish(begun)
     if blocked := tuple(member for member in state.members if _may_be_repaired(state, member, groups)):
         return Repair(blocked)
-    # The operator has requested specific data, so skip the network check here. A later safety check covers
-    # connectivity.
+    # The operator has specified which source to restore, so skip the check for cut-off members below. A later safety
+    # check tests connectivity.
     if request.source is not None:
         return _take(state, request, request.source)
     if cut_off := cut_off_members(state, groups):
@@ -88,10 +92,10 @@ def decide(state: ClusterState, request: Request = NO_REQUEST) -> Verdict:
 
 
 def _has_better_source(state: ClusterState) -> bool:
-    """Check whether any source has, or may have, data that the running cluster is missing.
+    """Check whether any recovery source has, or may have, data that the running cluster is missing.
 
-    An operator who requests a recovery of a working cluster may want deleted data back, or the contents of a file with
-    more data.
+    This matters even if the cluster works. An operator who asks to recover it may want to get deleted data back, or to
+    restore a file that contains more data.
     """
     if not state.has_all_sources:
         return False
@@ -113,15 +117,15 @@ def _group_serving(state: ClusterState, source: Source) -> Members | None:
 def _may_be_repaired(state: ClusterState, member: MemberState, groups: list[Members]) -> bool:
     """Check whether `member` is blocked by a problem that is safe to fix (row 2 of the decision table).
 
-    A fix is not safe if the member has writes that the serving members are missing, because Raft would mix the two
-    histories once it started.
+    A fix is not safe if the member has writes that the serving members are missing. Once the fixed member started, Raft
+    would mix its history with theirs.
     """
     return bool(member.obstacle) and (member.serves or not any(lacks_writes(state, group, member) for group in groups))
 
 
 def _find_conflict(state: ClusterState, groups: list[Members]) -> tuple[Conflict, Members] | None:
-    """Return the conflict that prevents keeping the currently served data, and the members involved (row 3 of the
-    decision table). Return None if there is no conflict.
+    """Check whether the data that the cluster currently serves can be kept (row 3 of the decision table). Return None
+    if it can, or otherwise the conflict and the members involved.
     """
     if len(groups) > 1 and not (state.has_all_sources and _is_beside_emptied_members(groups)):
         conflict = Conflict.CLUSTERS if len(serving_clusters(state.members)) > 1 else Conflict.MEMBERS_DIFFER
@@ -130,10 +134,11 @@ def _find_conflict(state: ClusterState, groups: list[Members]) -> tuple[Conflict
 
 
 def _is_beside_emptied_members(groups: list[Members]) -> bool:
-    """Check whether the first group is a multi-member majority and the other groups have never received a write.
+    """Check whether the first group has several members and a majority, while the other groups have never received a
+    write.
 
-    This is not a conflict even if the majority has no keys either, because the other members can join it without losing
-    data.
+    The other members can then join the majority without losing data. The groups are therefore not in conflict, even if
+    the majority has no keys either.
     """
     first, *others = groups
     are_unwritten = all(member.revision == FIRST_REVISION for group in others for member in group)
@@ -141,7 +146,9 @@ def _is_beside_emptied_members(groups: list[Members]) -> bool:
 
 
 def _find_objection(state: ClusterState, group: Members) -> tuple[Conflict, Members] | None:
-    """Return evidence from another member or a backup that `group` has lost writes, or None if there is no such evidence."""
+    """Look for evidence, from another member or a backup, that the members in `group` have lost writes. Return that
+    evidence, or None if there is none.
+    """
     if ahead := tuple(member for member in state.members if lacks_writes(state, group, member)):
         return Conflict.MEMBER_AHEAD, ahead
     return (Conflict.BREAK, group) if has_open_break(state, group) else None
@@ -150,11 +157,12 @@ def _find_objection(state: ClusterState, group: Members) -> tuple[Conflict, Memb
 def _take_best_source(state: ClusterState, request: Request, conflict: Conflict, members: Members = ()) -> Verdict:
     """Decide what to do when it is unclear which data is correct (rows 3 and 6 of the decision table).
 
-    A source is selected automatically only if it contains all other sources. Any other choice loses writes and is left
-    to the operator.
+    A recovery source is selected automatically only if it contains the data of all other sources. Otherwise, every
+    choice loses some writes, so the operator must decide.
     """
     best = _with_differing_members(state, best_sources(state))
-    # During an outage, do not prompt the operator if the data loss is only suspected.
+    # A large drop in the number of keys only suggests data loss. During an outage, that alone is no reason to make the
+    # operator choose a source.
     if best and _group_serving(state, best[0]) is None:
         best = best[: len(without_suspicions([source.state for source in best if source.state is not None]))]
     served = _group_serving(state, best[0]) if len(best) == 1 else None
@@ -171,11 +179,11 @@ def _take_best_source(state: ClusterState, request: Request, conflict: Conflict,
 
 
 def _with_differing_members(state: ClusterState, best: list[Source]) -> list[Source]:
-    """Return the sources to choose from. These are `best` and, if the members of a running cluster have diverged, the
-    data of each remaining group of members, unless it is empty.
+    """Return the recovery sources to choose from, starting with those in `best`.
 
-    Members can serve different data at the same revision, for example after a memory fault, and the revision does not
-    indicate which is correct.
+    The members of a running cluster can have different data at the same revision, for example after a memory fault. The
+    revision does not show which data is correct, so each group of members that agree is offered as a source. Groups
+    that are already represented in `best` or have no data are skipped.
     """
     clusters = (with_equal_data(state, cluster) for cluster in serving_clusters(state.members))
     split = (groups for groups in clusters if len(groups) > 1)
@@ -187,8 +195,8 @@ def _with_differing_members(state: ClusterState, best: list[Source]) -> list[Sou
 def _without_backups(state: ClusterState, conflict: Conflict, members: Members, best: list[Source]) -> Verdict:
     """Decide what to do when it is unclear which data is correct and the backups have not been read, as in `doctor`.
 
-    This can only identify the member with the most up-to-date WAL. `recover` then compares the sources on that member's
-    host.
+    Without the backups, the best available choice is the member with the most up-to-date WAL. `recover` later compares
+    the sources on that member's host.
     """
     if any(member.serves and not state.is_empty(member) for member in state.members):
         return Choose(conflict, tuple(best), members)
@@ -222,8 +230,8 @@ def _take(state: ClusterState, request: Request, source: Source) -> Verdict:
 
 
 def _keep(state: ClusterState, request: Request, group: Members) -> Verdict:
-    """Return the diagnosis for the case in which `group` keeps serving (rows 4, 7 and 8 of the decision table).
-    Rejoining a member does not require a backup or a private key.
+    """Return the diagnosis for a cluster in which the members in `group` keep serving (rows 4, 7 and 8 of the decision
+    table). The other members can rejoin without a backup or a private key.
     """
     outside = [member for member in state.members if member not in group]
     joining = tuple(member for member in outside if member.is_examined)
@@ -235,8 +243,8 @@ def _keep(state: ClusterState, request: Request, group: Members) -> Verdict:
         return Stranger(stranger)
     unexamined = [member for member in outside if not member.is_examined]
     gone = tuple(member for member in unexamined if member.status is Status.SILENT and member.name in request.gone)
-    # A learner does not vote, so the cluster is healthy without it. However, a join adds a learner, and etcd does not
-    # allow a second one.
+    # A missing learner is normally ignored, because it does not vote and the cluster is healthy without it. It does
+    # matter if a member has to join: that member is added as a learner, and etcd allows only one learner at a time.
     missing = tuple(member for member in unexamined if member not in gone and (joining or not member.is_learner))
     verdict: SettledVerdict = Healthy(tuple(unread_sources(state, best_sources(state))))
     if joining or gone:
@@ -247,12 +255,12 @@ def _keep(state: ClusterState, request: Request, group: Members) -> Verdict:
 
 
 def _account_for_members(state: ClusterState, request: Request, verdict: Verdict) -> Verdict:
-    """Return `Start` if some members must be located before a new cluster is bootstrapped (row 5 of the decision
-    table). Otherwise return `verdict`.
+    """Check that all members are accounted for before a new cluster is bootstrapped (row 5 of the decision table).
+    Return `Start` with the members that must be located first, or `verdict` if there are none.
 
-    A running member must be located because it could continue the old cluster. Unreachable members matter only if no
-    majority has been examined, because they could then have acknowledged writes that no other member has, and could
-    elect their own leader.
+    A running member must be located because it could continue the old cluster. Unreachable members must be located only
+    if the examined members are not a majority. In that case, the unreachable members could have acknowledged writes
+    that no other member has, and could elect their own leader.
     """
     if isinstance(verdict, Start):
         return verdict

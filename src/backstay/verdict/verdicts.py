@@ -19,7 +19,9 @@ class Finish:
 
 @dataclass(frozen=True, slots=True)
 class Repair:
-    """The problems that prevent `members` from starting or connecting must be fixed. Their data is kept."""
+    """The recommendation to repair `members` and keep their data, by fixing the problems that prevent them from
+    starting or connecting.
+    """
 
     members: Members
 
@@ -45,8 +47,8 @@ class Conflict(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Choose:
-    """The operator must choose one of `sources`. Sources whose `state` is None require a private key. `members` lists
-    the members involved in the conflict.
+    """A verdict that the operator must choose one of `sources`. If a source's `state` is None, a private key is needed
+    to read that source. `members` lists the members involved in the conflict.
     """
 
     conflict: Conflict
@@ -56,8 +58,11 @@ class Choose:
 
 @dataclass(frozen=True, slots=True)
 class Join:
-    """The `kept` members continue serving. The `joining` members rejoin the cluster and receive a copy of its data, and
-    the `gone` members are removed.
+    """The decision to join members to a running cluster.
+
+    * `kept`: the members that continue serving.
+    * `joining`: the members that rejoin the cluster and receive a copy of its data.
+    * `gone`: the members that are removed.
     """
 
     kept: Members
@@ -67,10 +72,11 @@ class Join:
 
 @dataclass(frozen=True, slots=True)
 class Bootstrap:
-    """All members are stopped, `founder` bootstraps a new cluster from `source`, and the other members join it.
+    """A decision to rebuild the cluster. All members are stopped, one member (`founder`) creates a new cluster from
+    `source`, and the others join it.
 
-    `source` is None if the sources have not been compared. If `newer` is set, the operator must confirm that this
-    member's more recent data will be discarded.
+    `source` is None if the sources have not been compared. If a member has more recent data than the source, `newer` is
+    that member, and the operator must confirm that its data will be discarded.
     """
 
     founder: MemberState
@@ -80,8 +86,8 @@ class Bootstrap:
 
 @dataclass(frozen=True, slots=True)
 class Start:
-    """The `missing` members must be started or declared permanently lost. If they are lost, the diagnosis in
-    `otherwise` applies.
+    """The diagnosis that the operator must either start the members in `missing` or declare them permanently lost.
+    `otherwise` is the diagnosis that applies if they are lost.
     """
 
     missing: Members
@@ -90,8 +96,8 @@ class Start:
 
 @dataclass(frozen=True, slots=True)
 class NeedsKey:
-    """The `locked` source may be the best one, but it requires a private key. Without the key, the operator can choose
-    one of `others`.
+    """The result when a source that may have the best data (`locked`) cannot be read without a private key. An operator
+    who does not have the key can choose one of the `others` instead.
     """
 
     locked: Source
@@ -119,8 +125,8 @@ class Refusing:
 
 @dataclass(frozen=True, slots=True)
 class Healthy:
-    """All members serve the same data. The `unread` sources were not compared with that data because they require a
-    private key.
+    """All members serve the same data. `unread` lists the recovery sources that could not be compared with that data,
+    because reading them requires a private key.
     """
 
     unread: tuple[Source, ...] = ()
@@ -129,7 +135,7 @@ class Healthy:
 type SettledVerdict = (
     Finish | Repair | Reconnect | Choose | Join | Bootstrap | NeedsKey | NoSource | Stranger | Refusing | Healthy
 )
-"""A diagnosis that does not depend on locating missing members."""
+"""Any diagnosis other than `Start`, which requires missing members to be started or declared lost first."""
 type Verdict = SettledVerdict | Start
 """Any result of `decide`. Handle it with a `match` statement that ends in `assert_never`, so that the type checker
 reports unhandled cases.
@@ -137,7 +143,7 @@ reports unhandled cases.
 
 
 def if_missing_are_gone(verdict: Verdict) -> SettledVerdict:
-    """Return the diagnosis that applies if the missing members are permanently lost. This is for callers that account
-    for those members in another way, such as confirmation on each host.
+    """Return the diagnosis that applies if the missing members are assumed to be permanently lost. Use this only if the
+    caller accounts for those members in another way, for example by asking for confirmation on each host.
     """
     return verdict.otherwise if isinstance(verdict, Start) else verdict

@@ -1,8 +1,9 @@
-"""Detects acknowledged writes that would be lost. A serving cluster is compared with the other members and with the
-backups, and a recovery source is compared with the other members.
+"""Detects acknowledged writes that would be lost. A cluster that is serving requests is compared with the other members
+and with the backups. A recovery source is compared with the other members.
 
-Raft compares logs by their last entry, which is valid within a single history. However, a wiped member starts a new log
-under its old ID, so logs are only compared if there is no evidence that they belong to different histories.
+Raft decides which log is more recent from the last entry of each, which works only if the logs share a history. A wiped
+member breaks this assumption because it starts a new log under its old ID. Logs are therefore not compared if there is
+evidence that their histories differ.
 """
 
 from collections.abc import Iterable
@@ -19,11 +20,14 @@ from backstay.verdict.verdicts import Members
 
 
 def lacks_writes(state: ClusterState, serving: Members, other: MemberState) -> bool:
-    """Check whether `other` has acknowledged user writes that the `serving` members are missing. Return False if there
-    is no evidence of this.
+    """Check whether the member `other` has acknowledged any user writes that the `serving` members do not have. Return
+    False if there is no evidence of such writes.
 
-    The strongest available evidence is used: hashes at the same revision, then the records and keys on both sides, and
-    finally the last WAL entries.
+    The strongest available evidence is used, in this order:
+
+    * the members' hashes at the same revision
+    * the records and keys on both sides
+    * the last WAL entries
     """
     if other in serving or has_voted_for(other, serving[0]) or state.is_empty(other):
         return False
@@ -35,16 +39,17 @@ def lacks_writes(state: ClusterState, serving: Members, other: MemberState) -> b
     if ours is None or theirs is None:
         return _is_log_ahead(other, serving)
     if theirs.state is not None and theirs.state.is_partial:
-        # Salvaged data has estimated revisions, so its records are not reliable evidence. Use its WAL and its keys
-        # instead.
+        # The revisions in salvaged data are estimates, so comparing its records would be unreliable. Compare the WALs
+        # and the sets of keys instead.
         is_later = theirs.fingerprint.revision > ours.fingerprint.revision
         return _is_log_ahead(other, serving) or (is_later and bool(missing_keys(ours.fingerprint, theirs.fingerprint)))
     relation = compare(ours.fingerprint, theirs.fingerprint)
     if relation.contains or has_overruled(ours, theirs):
         return False
-    # After a compaction, the records may no longer show a common history. In that case, trust the serving members if
-    # their revision is at least as high, unless `other` has a later term. A wiped cluster quickly reaches a high
-    # revision, but not a high term.
+    # A compaction may have removed the records that would show a common history. In that case, trust the serving
+    # members if their revision is at least as high as the other member's. The exception is when the other member has a
+    # later Raft term. The serving members may then have been wiped, because a wiped cluster quickly reaches a high
+    # revision but not a high term.
     is_unproven = relation is Relation.UNKNOWN and ours.fingerprint.revision >= theirs.fingerprint.revision
     if is_unproven and not _has_later_term(other, serving):
         return False
@@ -52,11 +57,11 @@ def lacks_writes(state: ClusterState, serving: Members, other: MemberState) -> b
 
 
 def serving_rival(state: ClusterState, member: MemberState) -> MemberState | None:
-    """Return a member of the largest cluster that is serving without `member`, because the operator may prefer that
-    cluster's data.
+    """Find another running cluster whose data the operator may prefer. Return a member of the largest cluster that is
+    serving requests without `member`.
 
-    Return None if there is no such cluster, or if all candidates are hosts that have lost their data and started
-    single-member clusters.
+    Return None if there is no such cluster. Also return None if the only such clusters are single-member clusters
+    started by hosts that had lost their data.
     """
     others = serving_without(member, state.members)
     if all(other.open_break and len(other.lists) == 1 for other in others):
@@ -65,29 +70,28 @@ def serving_rival(state: ClusterState, member: MemberState) -> MemberState | Non
 
 
 def have_data(members: Members) -> bool:
-    """Check whether every one of `members` has reported at least one write. A member without writes may have been
-    wiped, so it must not be recommended as a member to join.
+    """Check whether all `members` report a revision that shows at least one write. A member without any writes may have
+    been wiped, so backstay must not recommend joining it.
     """
     return all(member.revision > FIRST_REVISION for member in members)
 
 
 def has_voted_for(member: MemberState, serving: MemberState) -> bool:
-    """Check whether the operator has agreed to discard the data of `member` in favour of the cluster that `serving`
-    belongs to.
+    """Check whether the operator has agreed to discard the data of `member` in favour of a recovered cluster, and
+    whether the running member `serving` belongs to that cluster.
 
-    A recovered cluster may keep the old cluster ID in order to lock out the old members, but its own members all have
-    new member IDs.
+    The cluster ID cannot show this, because a recovered cluster may keep the old ID to lock out the old members. Member
+    IDs are compared instead, because all members of a recovered cluster have new ones.
     """
     old = {member.id, *(listed.id for listed in member.lists)}
     return member.has_voted and old.isdisjoint(listed.id for listed in serving.lists)
 
 
 def has_open_break(state: ClusterState, serving: Members) -> bool:
-    """Check whether a backup contains data that the `serving` members have lost, and the loss has not been
-    acknowledged.
+    """Check for an unacknowledged data loss: a backup contains data that the members now serving requests have lost.
 
-    The disappearance of many keys only suggests data loss, because a drained queue looks the same. It is not treated as
-    a history break as long as any keys remain.
+    The disappearance of many keys is not enough as long as any keys remain. It only suggests data loss, because a
+    drained queue looks the same.
     """
     if any(member.open_break for member in serving):
         return True
@@ -101,7 +105,8 @@ def has_open_break(state: ClusterState, serving: Members) -> bool:
 
 
 def _proves_break(backup: Source, served: Source, max_key_loss: float) -> bool:
-    """Check whether `served` does not follow on from `backup` or has lost all of its keys.
+    """Check whether `backup` shows that the running cluster (`served`) has lost data. This is the case if the cluster's
+    revision history does not follow on from the backup, or if the cluster has lost all of its keys.
 
     An arbitrary file found on a host could belong to any cluster, so it is only treated as evidence if the running
     cluster has no keys.
@@ -118,9 +123,10 @@ def _proves_break(backup: Source, served: Source, max_key_loss: float) -> bool:
 
 
 def _is_log_ahead(other: MemberState, serving: Members) -> bool:
-    """Check whether the WAL of `other` is ahead of the WALs of the `serving` members.
+    """Check whether the WAL of `other` is ahead of the WALs of the members that are serving requests.
 
-    This cannot happen within a single history, because a serving cluster has every committed entry and the latest term.
+    If it is, their histories must have diverged, because a working cluster has every committed entry and the latest
+    term of its own history.
     """
     if (end := _end_of_log(other, serving)) is None:
         return False
@@ -129,28 +135,29 @@ def _is_log_ahead(other: MemberState, serving: Members) -> bool:
 
 
 def is_tail_overruled(other: MemberState, serving: Members) -> bool:
-    """Check whether a later Raft leader has superseded the entries of `other` that are not marked as committed.
+    """Check whether the WAL entries of the member `other` that are not marked as committed have been superseded by a
+    later Raft leader.
 
-    etcd responds to a client before it persists the commit marker, so the last write on a crashed member may have been
-    acknowledged and must be treated like any other write. Only a leader in a later term resolves this, because Raft
-    never elects a leader that is missing an acknowledged entry.
+    etcd responds to a client before it persists the commit marker. The last write on a crashed member may therefore
+    have been acknowledged, and it must normally be treated like any other write. A leader in a later term settles the
+    question, because Raft never elects a leader that is missing an acknowledged entry.
     """
     end = _end_of_log(other, serving)
     return end is not None and end.term > other.log.last.term
 
 
 def _has_later_term(other: MemberState, serving: Members) -> bool:
-    """Check whether the last WAL entry of `other` has a later term than the last entry of the `serving` members."""
+    """Check whether the `other` member's WAL ends in a later Raft term than the log of the members that are serving requests."""
     end = _end_of_log(other, serving)
     return end is not None and other.log.last.term > end.term
 
 
 def _end_of_log(other: MemberState, serving: Members) -> EntryId | None:
-    """Return the last WAL entry of the `serving` members, or None if it is unknown or their cluster ID differs from the
-    cluster ID of `other`.
+    """Return the last WAL entry of the `serving` members, for comparison with the member `other`. Return None if that
+    entry is unknown, or if they do not have the same cluster ID as that member.
 
-    The cluster ID is compared instead of the member list, because a wiped first member derives the old cluster ID again
-    but lists only itself.
+    Member lists are not used to identify the cluster. If the first member is wiped, it lists only itself when it
+    restarts, but it still derives the old cluster ID.
     """
     ends = (one.log.last for one in serving if one.cluster_id == other.cluster_id != 0 and one.log.last.index)
     return max(ends, default=None)
@@ -180,11 +187,13 @@ def newest_log(members: Iterable[MemberState]) -> MemberState | None:
 
 
 def newer_member(state: ClusterState, source: Source, *, is_named: bool) -> MemberState | None:
-    """Return a member that has later writes than `source`, or None if there is no such member.
+    """Return a member that has later writes than the recovery source, or None if there is no such member.
 
-    If all sources have been read, the check is normally skipped: the plan already shows what would be lost, and an
-    operator who specifies a snapshot or a time is asking for older data. An operator who specifies a member's data
-    directory expects the latest data, so that directory is always compared with the other members' WALs.
+    The check is normally skipped if all sources have been read. The plan then already shows what would be lost, and an
+    operator who specifies a snapshot or a time is deliberately asking for older data.
+
+    The exception is a member's data directory that the operator specified. The operator expects it to contain the
+    latest data, so it is always compared with the other members' WALs.
     """
     if state.has_all_sources and not (is_named and source.log is not None):
         return None
@@ -197,22 +206,22 @@ def newer_member(state: ClusterState, source: Source, *, is_named: bool) -> Memb
     founder = state.member_on(source.host)
     newest = newest_log(member for member in others if member.data is Data.WHOLE)
     if newest is not None and newest.revision > source.fingerprint.revision:
-        # If the founding member already has the same data, the other host would make the same choice and redirect the
-        # operator back here.
+        # Do not redirect the operator to the other host if the member chosen to start the cluster already has the same
+        # data. That host would make the same choice and send the operator back here.
         return newest if is_named or not has_log_of(founder, newest) else None
-    # A member with a corrupt database has no known revision, but its WAL may extend the backup further than the
-    # founding member's WAL does.
+    # Also consider members with a corrupt database, whose revision is unknown. Replaying such a member's WAL on top of
+    # the backup may recover more writes than replaying the WAL of the member chosen to start the new cluster.
     ids = {member.id for member in source.members}
     longer = (one for one in others if one.log.has_its_end and one.id in ids and one.log.last > founder.log.last)
     return None if is_named else _newest_usable_log(longer)
 
 
 def _newest_usable_log(members: Iterable[MemberState]) -> MemberState | None:
-    """Return the member with the most up-to-date WAL, breaking ties in favour of the member whose data is most likely
-    to be recoverable.
+    """Return the member with the most up-to-date WAL. In a tie, prefer the member whose data is most likely to be
+    recoverable.
 
-    A WAL that was started by a restore or a join does not contain the earlier entries. If that member has no database
-    either, its host may redirect the operator back here.
+    A WAL that was created by a restore or a join does not contain the earlier entries. If such a member has also lost
+    its database, an operator who is sent to its host may be sent back to this host.
     """
 
     def rank(member: MemberState) -> tuple[EntryId, bool, bool, int]:
@@ -230,25 +239,31 @@ def has_log_of(member: MemberState, other: MemberState) -> bool:
 
 
 def is_best_source(founder: MemberState, members: Members) -> bool:
-    """Check whether the data directory of `founder` is intact and no corrupt member in `members` has a more up-to-date WAL."""
+    """Check whether `founder`, the member chosen to bootstrap the new cluster, has the best data to recover from. Its
+    data directory must be intact, and its WAL must be at least as up to date as the WAL of every corrupt member in
+    `members`.
+    """
     damaged = (member for member in members if member.data is Data.DAMAGED)
     return founder.data is Data.WHOLE and all(member.log.last <= founder.log.last for member in damaged)
 
 
 def with_other_history(state: ClusterState, source: Source) -> Members:
-    """Return the other examined members whose data contradicts `source`. Wiped members and members from before an
-    earlier recovery are ignored.
+    """Return the other members whose data conflicts with the recovery source `source`. Only examined members are
+    considered. A member is ignored if it has been wiped or if its data predates an earlier recovery.
     """
     return tuple(member for member in _compared_with(state, source) if _has_other_history(member, source))
 
 
 def why_loss_unknown(state: ClusterState, source: Source) -> str:
-    """Return the reason why recovering from `source` may lose acknowledged writes, or an empty string if it is certain
-    that none are lost.
+    """Explain why recovering from `source` may lose acknowledged writes. Return an empty string if it is certain that
+    none are lost.
 
-    etcd acknowledges a write only after a majority of members has it in their WALs. No writes are lost if the compared
-    WALs intersect every possible majority, none of them is ahead of the source, and no other member can still accept
-    writes.
+    etcd acknowledges a write only after a majority of members has it in their WALs. No writes are lost if all of the
+    following are true:
+
+    * Every possible majority includes a member whose WAL was compared with the source.
+    * None of those WALs is ahead of the source.
+    * No other member can still accept writes.
     """
     others = [member for member in state.members if member.host != source.host]
     if ahead := [member for member in others if member.is_examined and member.log.last > source.last_entry]:
@@ -268,11 +283,11 @@ def count_compared_logs(state: ClusterState, source: Source) -> tuple[int, int]:
 
 
 def overlaps_every_majority(compared: int, voters: int, source: Source) -> bool:
-    """Check whether every possible majority of the `voters` includes at least one of the `compared` voters.
+    """Check whether enough voting members were compared that every possible majority includes at least one of them.
 
-    Exactly half is sufficient: with two voters, for example, each has every acknowledged write. However, this only
-    holds if the source still lists all voters. Otherwise its WAL ends with a member removal, and the other half may
-    have continued on its own.
+    Comparing exactly half is normally enough. In a two-member cluster, for example, each member has every acknowledged
+    write. The exception is a source that no longer lists all voting members. Its WAL then ends with a member removal,
+    after which the other half may have continued on its own.
     """
     if 2 * compared == voters:
         return sum(not listed.is_learner for listed in source.members) == voters
@@ -280,11 +295,11 @@ def overlaps_every_majority(compared: int, voters: int, source: Source) -> bool:
 
 
 def _is_log_comparable(member: MemberState, source: Source) -> bool:
-    """Check whether the last WAL entry of `member` reliably covers every write that it acknowledged in the history of
-    `source`.
+    """Check whether a member's last WAL entry can be trusted to show how far it got in the history of `source`. The WAL
+    must reach every write that the member acknowledged.
 
-    This is not the case for a wiped member, whose WAL has restarted from the beginning, or for a WAL that has been
-    truncated.
+    It cannot be trusted if the WAL has been truncated, or if the member was wiped and its WAL has restarted from the
+    beginning.
     """
     is_listed = any(listed.id == member.id for listed in source.members)
     if not member.is_examined or not is_listed or _has_other_history(member, source):
@@ -293,20 +308,23 @@ def _is_log_comparable(member: MemberState, source: Source) -> bool:
     if member.data is Data.WHOLE:
         has_same_history = member.host in source.agreeing or (member.log.last, member.revision) == (last, revision)
         return member.revision > FIRST_REVISION and (has_same_history or source.log is None)
-    # Without a database, the term is the only link between the WAL and the source, because all entries of a term come
-    # from the same leader.
+    # The member has no usable database, so only the Raft term can show that its WAL has the same history as the source.
+    # The term is evidence of this because all entries of a term come from the same leader.
     if not member.log.has_its_end or member.log.last.term != last.term:
         return False
-    # A WAL file without preallocated space has been truncated, unless it was written by a restore. Each revision
-    # requires an entry, so only a restored cluster can have more revisions than entries.
+    # A WAL file normally ends with preallocated space. A file without it was either truncated or written by a restore.
+    # A restored cluster can be recognised by having more revisions than WAL entries, because each revision otherwise
+    # needs an entry.
     return not member.log.lacks_preallocation or last.index < revision
 
 
 def _compared_with(state: ClusterState, source: Source) -> list[MemberState]:
-    """Return the other examined members, excluding wiped members and members that predate the recovery that produced
-    the source.
+    """Return the members on other hosts that were examined and can be compared with `source`. Wiped members are
+    excluded. If the source came from a recovery, members that still have their data from before that recovery are also
+    excluded.
 
-    A recovered cluster starts a new WAL, which is shorter than the old WALs, but its revision is much higher.
+    A recovered cluster starts a new WAL, so it appears to be behind the old members' longer WALs. Its much higher
+    revision shows that it is newer.
     """
     ids, revision = {member.id for member in source.members}, source.fingerprint.revision
     others = (member for member in state.members if member.is_examined and member.host != source.host)
@@ -328,10 +346,11 @@ def _may_continue(member: MemberState, source: Source, state: ClusterState) -> b
 
 
 def _has_other_history(member: MemberState, source: Source) -> bool:
-    """Check whether the data of `member` contradicts `source`.
+    """Check whether the data of `member` comes from a different history than the recovery source.
 
-    Within a single history, a longer WAL includes every revision and compaction of a shorter one. A longer WAL with an
-    older compact revision, or a shorter WAL with a higher revision, must therefore belong to a different history.
+    If two WALs have the same history, the longer one includes every revision and compaction of the shorter one. The
+    histories therefore differ if the member has a longer WAL but an older compact revision, or a shorter WAL but a
+    higher revision.
     """
     if member.host in source.disagreeing:
         return True

@@ -79,7 +79,8 @@ class _Watch:
         if report.due and report.source_failure is None and not failed and len(report.outcomes) == len(life.copies):
             # The 3-2-1 rule is satisfied again once every repository has received the backup.
             assert life.metric("copies_missing") == 0
-        for name in ("far", "files"):  # The 3-2-1 rule is still satisfied without `near`, so it is not checked.
+        # Skip the repository `near`, because the 3-2-1 backup rule is satisfied without it.
+        for name in ("far", "files"):
             behind = self._behind(name)
             if behind is not None and not _stepped(life):
                 assert (life.metric("copies_missing") > 0) or not behind
@@ -95,8 +96,9 @@ class _Watch:
             return None
         lag = max(newest.values()) - newest[name]
         interval = self._life.promise.interval.total_seconds()
-        # A lag of about one interval is ambiguous. It depends on how long the backup took, and a repository that timed
-        # out may contain a backup that the agent has not counted.
+        # If the lag is about one backup interval, the agent may or may not consider the repository to be behind. The
+        # outcome depends on how long the backup took. Also, a repository that timed out may contain a backup that the
+        # agent has not counted.
         return None if 0.9 * interval < lag < interval + 120 else lag >= interval
 
 

@@ -33,10 +33,10 @@ class Answers:
 
     ranges: Mapping[int, tuple[KeyValue, ...]]
     hash_kv: int | None
-    """The HashKV at the latest revision, or `None` if that revision is also the compact revision.
+    """The HashKV at the latest revision, or `None` if etcd has been compacted at that revision.
 
-    In that case etcd 3.4 does not return a hash. Later releases return the hash that was computed during compaction,
-    which is based on the previous compact revision.
+    etcd does not provide a usable hash at the compact revision. Version 3.4 does not return one at all. Later releases
+    return the hash that they computed during the compaction, which is based on the previous compact revision.
     """
     leases: Mapping[int, int]
     users: Mapping[str, tuple[str, ...]]

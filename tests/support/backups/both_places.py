@@ -30,8 +30,8 @@ BREAK, NOT_BACK, UNCOMPARED = "history-break", "keys-not-back", "backup-uncompar
 
 
 class Seen(NamedTuple):
-    """The state of one destination: the codes of its findings about data loss, and the nights whose backups are under a
-    retention hold.
+    """The observed state of one backup destination. `findings` contains the codes of its findings about data loss, and
+    `held` identifies the nightly backups that are under a retention hold.
     """
 
     findings: set[str]
@@ -114,7 +114,9 @@ class BothPlaces:
         assert self.count_night() == set(PLACES), said
 
     def count_night(self) -> set[str]:
-        """Assign the next night number to any new backups, and return the destinations that received one."""
+        """Advance the counter of simulated nights and label any new backups with that night. Return the destinations
+        that have a new backup.
+        """
         self._night += 1
         new = {place: self._backups(place) - self._nights.keys() for place in PLACES}
         self._nights |= {name: self._night for names in new.values() for name in names}
@@ -174,7 +176,9 @@ class BothPlaces:
 
 @contextmanager
 def both_places(directory: Path) -> Iterator[BothPlaces]:
-    """Yield a configured `BothPlaces` with no backups yet. etcd contains the keys 0 to 19."""
+    """Yield a test setup in which etcd is configured to be backed up to both a repository and a plain snapshot
+    directory. etcd contains the keys 0 to 19, and no backups have been taken yet.
+    """
     with (
         Etcd(directory / "disk", in_process=True) as etcd,
         timer_hosts(directory / "hosts") as hosts,

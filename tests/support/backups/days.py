@@ -125,8 +125,10 @@ class SimulatedClock:
 
 @dataclass(slots=True)
 class StoredBackup:
-    """A simulated backup. `wall` and `true` are the time at which the cluster was read, by the wall clock and in true
-    time. `stored` and `verified` record when the backup was stored and last verified.
+    """A simulated backup.
+
+    `wall` is the time at which the cluster was read according to the wall clock, and `true` is the same moment in
+    actual elapsed time. `stored` and `verified` record when the backup was stored and last verified.
     """
 
     number: int
@@ -272,7 +274,8 @@ class Simulation:
             tick = self._tick(self.world.time + max((following - wall).total_seconds(), 0))
             place = bisect_right(edges, self.world.time)
             edge = self._tick(edges[place]) if place < len(edges) else end
-            # Also stop at each outage boundary, because a clock jump changes when the next run is due.
+            # Also stop at the start and end of each outage, because the clock may jump there, which changes when the
+            # next run is due.
             self.world.time = max(min(tick, edge, end), self._tick(self.world.time + 1))
 
     def run_once(self) -> datetime:
@@ -304,8 +307,8 @@ class Simulation:
             self.goods.append(SavedSnapshot(min(each.true for each in newest) - 30, first))
 
     def _check_success(self, report: AgentReport) -> None:
-        """Assert that the last-success metrics change only after a successful backup, or when discarding a future
-        timestamp that would delay the alert.
+        """Assert that the last-success metrics change only after a successful backup. The exception is a timestamp in
+        the future, which is discarded because it would delay the alert.
         """
         stored = {each.name for each in report.outcomes if each.stored is not None}
         for name in PLACES:

@@ -101,7 +101,7 @@ class Forger:
         return tuple(states.pop() if run.kind is ObjectClass.STATE else run for run in runs)
 
     def expiry(self, points: Sequence[Manifest]) -> None:
-        """Forge commits that mark all the given backups for deletion."""
+        """Forge repository commits that mark all the given backups for deletion."""
         self._by_lineage(points, lambda numbers: Expiry(numbers, "", "forged", 0))
 
     def fade(self, points: Sequence[Manifest]) -> None:
@@ -109,12 +109,12 @@ class Forger:
         self._by_lineage(points, lambda numbers: Fade(numbers, "", "forged", 0))
 
     def recall(self, points: Sequence[Manifest]) -> None:
-        """Forge commits that undo the deletion marks on the given backups."""
+        """Forge repository commits that cancel the pending deletion of the given backups."""
         self._by_lineage(points, lambda numbers: Recall(numbers, "forged"))
 
     def sweep(self, points: Sequence[Manifest], *, with_floor: bool = True) -> None:
-        """Forge commits that prune the given backups and all their data files. If `with_floor` is set, they also
-        declare all manifests before the current head obsolete.
+        """Forge commits that prune the given backups and all their data files. If `with_floor` is set, the commits also
+        declare every manifest before the lineage's newest manifest obsolete.
         """
         named = {each.id: each for lineage in self.lineages() for each in lineage.manifests}
         for lineage in sorted({each.lineage for each in points}):
@@ -126,7 +126,9 @@ class Forger:
             self.commit(lineage, Sweep(numbers, tuple(runs), floor if with_floor else None))
 
     def merge(self, points: Sequence[Manifest], *, count: int = 2) -> int:
-        """Forge merges that replace consecutive data files with an invalid or missing file. Return the number of forged merges."""
+        """Forge commits that claim to merge consecutive data files, but whose merged file is invalid or missing. Return
+        the number of forged commits.
+        """
         forged = 0
         for lineage in sorted({each.lineage for each in points}):
             chain = max((each.of_kind(*_CHAIN) for each in points if each.lineage == lineage), key=len)
@@ -140,7 +142,9 @@ class Forger:
         return forged
 
     def gap(self, lineage: str) -> None:
-        """Forge a manifest chain that starts well beyond the current head and declares all earlier manifests obsolete."""
+        """Forge a chain of manifests that starts well beyond the latest sequence number and declares all earlier
+        manifests obsolete.
+        """
         head = head_number(self.repository, lineage)
         first = self.commit(lineage, Recall((1,), "forged"), sequence=head + 5)
         self.commit(lineage, Sweep((), (), Floor(first.sequence, first.sha256)))
@@ -174,11 +178,11 @@ class Forger:
     def _false_run(
         self, lineage: str, row: Sequence[RunReference], *, almost: bool | None = None
     ) -> tuple[RunReference, tuple[SlotReference, ...]]:
-        """Create a forged merged data file that is encrypted for all recipients. Sometimes only the reference is
-        created and the file is not stored.
+        """Forge a merged data file that is encrypted for all recipients. In some cases, only the reference to the file
+        is created, and the file itself is not stored.
 
-        By default, half of the forgeries simulate an attacker who can read the original files: the file is consistent
-        with its neighbours but is missing one record.
+        By default, half of the forgeries simulate an attacker who can read the original files. Such a file fits
+        correctly between the files before and after it, but is missing one record.
         """
         epoch = new_epoch(self._place.now, self._source.randbytes) if self.repository.is_sealed else None
         facts, records = RunFacts(ObjectClass.MERGED, lineage, 1, 2, "", "", ()), list[StoredRecord]()
@@ -195,7 +199,9 @@ class Forger:
         return run, put_slots(self.repository, epoch) if epoch is not None else ()
 
     def _almost(self, lineage: str, row: Sequence[RunReference]) -> tuple[RunFacts, list[StoredRecord]]:
-        """Return the metadata and merged records of the data files in `row`, with one random record removed."""
+        """Merge the data files in `row`, but drop one record at random so that the result is slightly wrong. Returns
+        the metadata and the remaining records.
+        """
         opened = self._place.opened()
         readers = [
             RunReader(self._place.store, each.name, each.size, each.kind, repository=opened.id, keys=opened.key_of)

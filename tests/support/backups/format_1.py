@@ -20,7 +20,9 @@ def _description(description: Description, root: SigningKey) -> bytes:
 def _trust(trust: Trust, repository: str, previous: str, root: SigningKey, *_: Any) -> bytes:
     fields = dict(read_document(encode_trust(trust, repository, previous, root), "trust").fields)
     del fields["features"]
-    if not trust.has_roles:  # A trust document with roles uses `format` 2 but has no `features` field.
+    # Downgrade to format 1 only if the trust document has no roles. One with roles stays at format 2, but without the
+    # `features` field.
+    if not trust.has_roles:
         fields["format"] = 1
         for writer in fields["writers"]:
             del writer["only_backs_up"]

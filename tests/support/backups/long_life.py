@@ -44,8 +44,8 @@ class Setup:
     tier: str = "production"
     days: int = 30
     timer_days: int = 7
-    """The number of days for which archived changes are retained if `archive_days` is 0, in which case the timer does
-    the archiving instead of a service.
+    """The number of days for which archived changes are retained when the timer does the archiving instead of a
+    service. This applies if `archive_days` is 0.
     """
 
     @property
@@ -71,7 +71,9 @@ class Setup:
         return extra | self._kept_by_rules([backup for backup in backups if not backup.is_extra])
 
     def _recent_or_last(self, backups: Sequence[Backup]) -> list[Backup]:
-        """Return the recent backups, the backup just before them, and the last backup of each lineage from the past 30 days."""
+        """Return the recent backups and the one just before them. Also return the last backup of each chain (lineage)
+        if it was taken in the past 30 days.
+        """
         newest = backups[-1].time
         all_since = newest - DAY * (max(self.changes_days, 1) if self.counts else 7)
         kept = [backup for backup in backups if backup.time >= all_since]
@@ -123,7 +125,9 @@ class Life:
     sizes: dict[int, int] = field(default_factory=dict)
     """The combined size of both repositories in bytes, excluding archive batches, on each day without a failure."""
     settled_on: int = 0
-    """The day by which retention must have caught up. When many backups expire at once, they are deleted in several steps."""
+    """The day by which all expired backups must have been deleted. The delay is needed because many backups that expire
+    at once are deleted in several steps.
+    """
 
     def install(self, host: Installation) -> None:
         """Install backstay with the two commands from the README."""
@@ -302,8 +306,9 @@ class Life:
         known = {backup.id for backup in made}
         for name in listed.keys() - known:  # These backups were taken by the archiver.
             made.append(Backup(name, listed[name], "", is_extra="extra-backup" in tags[name]))
-        # Use the exact times from the manifests. A scheduled run may start in the hour before its backup is taken, and
-        # two backups in the same second may belong to different retention periods.
+        # Use the exact times from the manifests, because an approximate time could put a backup in the wrong retention
+        # period. A scheduled run may start in one hour and take its backup in the next, and even two backups in the
+        # same second may belong to different periods.
         made[:] = (replace(backup, time=listed[backup.id]) if backup.id in listed else backup for backup in made)
         made.sort(key=lambda backup: backup.time)
         judged = made[: [backup.id for backup in made].index(self.history.marked_after[place]) + 1]

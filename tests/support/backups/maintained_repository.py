@@ -66,8 +66,8 @@ class MaintainedRepository(SampleRepository):
         return open_repository(store if store is not None else self.store, (self.operator,) if readable else ())
 
     def expire(self, points: Sequence[Manifest], store: BlobStore | None = None) -> list[Manifest]:
-        """Mark backups for deletion regardless of the retention policy. Backups that are protected because they have
-        not been compared with a later backup are released first.
+        """Mark backups for deletion regardless of the retention policy. A backup that has not been compared with a
+        later one is normally protected from deletion, so that protection is lifted first.
         """
         return self._change(Expiry, points, store)
 

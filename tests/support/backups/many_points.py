@@ -140,7 +140,9 @@ def counted() -> Iterator[StepCounts]:
 
 
 def growth(act: Callable[[LargeRepository, Repository], object]) -> float:
-    """Return the factor by which the work done by `act` grows when the number of backups is quadrupled."""
+    """Measure how an operation (`act`) scales. Return the factor by which its work grows when the number of backups is
+    quadrupled.
+    """
     few, many = _crowds()
     steps = []
     for crowd in (few, few, many):  # Include a warm-up run because Python skips some opcode events the first time.

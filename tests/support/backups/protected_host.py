@@ -33,7 +33,9 @@ repositories = ["near"]
 
 
 class ProtectedHost:
-    """Runs backstay commands on the control plane `plane`. The repository, keys and state directory are located in `place`."""
+    """Runs backstay commands on a test control plane. `place` is the directory that contains the repository, keys and
+    state directory.
+    """
 
     def __init__(self, plane: ControlPlane, place: Path, capture: pytest.CaptureFixture[str] | None = None) -> None:
         self.plane, self.place, self._capture = plane, place, capture

@@ -13,8 +13,8 @@ _PROMISE = Promise(rpo=_HOUR, rto=_HOUR / 4, retention="30d", repositories=(Repo
 
 
 def record_year(place: SampleRepository, end: datetime, *, hours_at_once: int = 1) -> None:
-    """Append log entries for the year before `end`. A larger `hours_at_once` speeds up the test but omits the lowest
-    levels of log segments.
+    """Append audit log entries for the year before `end`. `hours_at_once` is the number of hours per append. A larger
+    value speeds up the test, but the smallest log segments are then not created.
     """
     repository = place.repository(readable=False)
     for first in range(0, HOURS, hours_at_once):

@@ -19,7 +19,7 @@ from tests.support.etcd.etcd_process import EtcdProcess
 from tests.support.harness import peers
 
 ORDERS = 10
-"""The number of keys that exist only in the change archive after the revert."""
+"""The number of keys that are lost when etcd is reverted to an earlier state, and that then exist only in the change archive."""
 LOST = "Data loss detected in cluster etcd"
 
 
@@ -126,7 +126,9 @@ class RevertedEtcd:
         self.require_one_chain_per_backup()
 
     def play(self, *, with_state: bool, writes: int, compacts: bool, hours_later: int = 0) -> None:
-        """Revert one host, write `writes` new keys before its next scheduled run, and assert that exactly one alert is sent."""
+        """Revert one host's etcd to an earlier state, and assert that exactly one alert is sent. `writes` is the number
+        of new keys to write between the revert and the next scheduled run.
+        """
         self.set_up()
         self.save_orders(hours_later=hours_later)
         self.revert(with_state=with_state)

@@ -27,8 +27,8 @@ def write(story: Story, version: str) -> None:
 
 @pytest.fixture
 def day(story: Story) -> Story:
-    """Set up two hosts with the repositories `near` and `far`. `cp1` has taken the latest backup and archived the
-    `noon` changes.
+    """Set up two hosts that back up to two repositories, named `near` and `far`. The host `cp1` has taken the latest
+    backup and has archived the later writes, which are labelled `noon`.
     """
     story.cluster.client.kv.delete_range(b"/menu")
     story.hosts.must("snapshot", "save", "empty.db", "--endpoints", story.server.etcd)

@@ -166,7 +166,8 @@ def service(host: Host, story: Starts) -> None:
 
     def sleep(_: SystemClock, seconds: float) -> None:
         try:
-            if seconds > 25:  # This is the one-minute sleep between runs, minus the time spent monitoring etcd.
+            # Recognise the sleep between two runs. It lasts one minute, minus the time spent monitoring etcd.
+            if seconds > 25:
                 next(story)
         except (StopIteration, AssertionError) as end:
             failures.append(end)
@@ -181,8 +182,8 @@ def service(host: Host, story: Starts) -> None:
 
 @contextmanager
 def unmounted_disk(host: Host) -> Iterator[str]:
-    """Simulate an unmounted disk for `near`. Like the other faults, this yields the names of the repositories that must
-    still receive a backup.
+    """Simulate an unmounted disk for the repository named `near`. Like the other fault helpers, this yields the names
+    of the repositories that must still receive a backup despite the fault.
     """
     away = (host.root / "near").rename(host.root / "near-unmounted")
     (host.root / "near").mkdir()

@@ -77,8 +77,9 @@ class TwoCopies:
         return open_repository(LocalStore(self.root / name), ())
 
     def put_old_trust_back(self, name: str, *, further: int) -> None:
-        """Delete the trust documents that replaced the recovery kit, then use the old kit to sign `further` new
-        documents that each add a recipient.
+        """Simulate an attacker who has the old recovery kit. Delete the trust documents (the signed lists of trusted
+        keys) that replaced the kit, then sign new ones with the old kit. Each new document adds a recipient, and
+        `further` is the number of documents to sign.
         """
         first = next(trust.number for trust in self.opened(name).trust_history if trust.root)
         for file in sorted((self.root / name).glob("trust/*"))[first - 1 :]:

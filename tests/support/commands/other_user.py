@@ -29,7 +29,9 @@ _LISTENING = "0A"
 
 @dataclass(slots=True)
 class Observations:
-    """The canaries that the observer found, with their locations, and the number of scans completed."""
+    """The results of the simulated user's search: the planted secrets that were found, where they were found, and the
+    number of completed scans.
+    """
 
     seen: list[str] = field(default_factory=list)
     rounds: int = 0

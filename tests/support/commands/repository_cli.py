@@ -11,8 +11,8 @@ from tests.support.backups.sample_repository import Cluster
 
 
 def forget_daily_keys(state: Path) -> None:
-    """Delete the daily keys from a state directory so that the host cannot decrypt today's backups, just as it cannot
-    decrypt the backups from earlier days.
+    """Delete the daily encryption keys from a state directory. The host can then no longer decrypt today's backups, as
+    is already the case for backups from earlier days.
     """
     for key in state.glob("*/epoch-*"):
         key.unlink()

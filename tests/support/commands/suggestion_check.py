@@ -46,7 +46,9 @@ ONLY_THE_PERSON_KNOWS = {
 """The placeholders that are always allowed in suggested commands, grouped by the reason that only the user knows the value."""
 _JUSTIFIED = {each for listed in ONLY_THE_PERSON_KNOWS.values() for each in listed.split(", ")}
 _SUBJECTS = {"REPO", "SOURCE", "FILE", "DIR", "--cluster NAME", "--from DIR", "--roll-forward DIR", "--directory DIR"}
-"""Placeholders that are allowed only if the running command does not know their value."""
+"""Placeholders that a suggested command may contain only if the command that prints the suggestion does not know the
+real value.
+"""
 MENTIONS = {
     "help COMMAND",
     "recover --from",
@@ -74,8 +76,8 @@ _PLACEHOLDER = re.compile(r"(AGE1|[A-Z][A-Z_-]+(?:/[A-Z]+)?)(?:/.*)?")
 
 @dataclass(eq=False)
 class Origin:
-    """The command line that printed a piece of text. `parsed` is recorded for in-process commands, whereas the
-    arguments of a subprocess are parsed again when needed.
+    """The command line that printed a piece of text. For a command that ran in this process, `parsed` contains the
+    parsed arguments. For a subprocess, the arguments are parsed again when they are needed.
     """
 
     arguments: tuple[str, ...]
@@ -148,7 +150,9 @@ def take_faults() -> list[str]:
     """Return the problems in the suggested commands collected since the last call, and reset the collection."""
     seen = list(_seen)
     faults = {fault for text, origin in seen for fault in faults_in(text, origin)}
-    _seen.clear()  # Clear afterwards to also discard the errors that the parser has just created.
+    # Clear the collection last, because parsing the commands creates errors that are also collected and must be
+    # discarded.
+    _seen.clear()
     return sorted(faults)
 
 
@@ -288,8 +292,8 @@ def _parse(words: tuple[str, ...]) -> Parsed | Exception | None:
 
 
 def _known(placeholder: str, suggested: str, running: Parsed, origin: Origin) -> str:
-    """Return the real value of a placeholder in the `suggested` command if the `running` command knows it. Otherwise,
-    return an empty string.
+    """Return the value that backstay could have printed instead of `placeholder` in a suggested command, because the
+    command that was running already knew it. Return an empty string if the value was not known.
     """
     name, typed, arguments = running
     directory = _NOWHERE if origin.is_child else ""  # A subprocess may have used a different working directory.
@@ -301,7 +305,7 @@ def _known(placeholder: str, suggested: str, running: Parsed, origin: Origin) ->
     if placeholder == "REPO" and "target" not in arguments:  # Exclude `copy`, which takes two repositories.
         return str(
             typed.get("repository") or (of_configuration if suggested != "revoke" else "")
-        )  # `revoke` must be run for each repository, so its REPO placeholder is allowed.
+        )  # The user must run `revoke` once per repository, so REPO may be left unfilled.
     if placeholder == "--directory DIR" or suggested == "pki show":
         return str(typed.get("directory") or "")
     if placeholder == "SOURCE":

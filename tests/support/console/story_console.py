@@ -1,4 +1,6 @@
-"""Serves the web console for a `Story` without specifying a source, so that it reads every repository in `backstay.toml`."""
+"""Serves the web console for a `Story` test scenario. No source is specified, so the console reads every repository in
+`backstay.toml`.
+"""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

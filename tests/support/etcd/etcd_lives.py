@@ -116,7 +116,7 @@ def live(etcd: EtcdProcess, steps: Iterable[Step]) -> Life:
 
 
 class Driver(contextlib.AbstractContextManager["Driver"]):
-    """Runs workload steps against one member and records the HashKV of each revision in `life`."""
+    """Runs workload steps against one etcd member. The HashKV of each revision is recorded in the given `Life` object."""
 
     def __init__(self, etcd: EtcdProcess, life: Life) -> None:
         self._etcd, self._life = etcd, life
@@ -162,7 +162,7 @@ class Driver(contextlib.AbstractContextManager["Driver"]):
     def _ask(self, body: Message, user: str = "root") -> Any:
         method, kind = wire.METHODS[type(body)]
         call = self._channel.unary_unary(f"/etcdserverpb.{method}", response_deserializer=kind.FromString)
-        try:  # Avoid `wire.ask`, which starts a thread per call and so doubles the cost.
+        try:  # Call the channel directly. The `wire.ask` helper starts a thread for each call, which doubles the cost.
             answer: Any = wire.answered(call(encode(body), timeout=wire.SECONDS, metadata=self._as(user)))
         except grpc.RpcError as problem:
             answer = wire.refusal_of(problem)

@@ -56,7 +56,8 @@ class Original:
     def wreck(self, target: Path, wreck: Wreck, chosen: random.Random, *, keeps: int, purges: int = 2) -> Path:
         """Write a corrupted copy of the data directory to `target`.
 
-        A purged WAL starts at a random entry between `purges` and `keeps`, so the entry `keeps` is never purged.
+        If `wreck` purges the oldest WAL segments, the remaining WAL starts at a random index between `purges` and
+        `keeps`. The entry at index `keeps` therefore always survives the purge.
         """
         starts = {chosen.randint(2, self.last_index) for _ in range(3)}
         first = chosen.randint(min(purges, keeps), keeps) if wreck.is_purged else 0

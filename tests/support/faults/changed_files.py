@@ -35,7 +35,9 @@ def snapshot_of(letter: bytes, *, keys: int = KEYS) -> bytes:
 
 
 def letters_in(database: Path) -> set[int]:
-    """Return the distinct letters in the database's values. Two letters mean that two snapshots were mixed."""
+    """Return the distinct letters in the database's values. Each test snapshot fills its values with a single letter,
+    so two letters mean that two snapshots were mixed.
+    """
     with open_file(database) as store:
         return {each for record in store.records() for each in record.item.value}
 

@@ -97,9 +97,10 @@ class FailingDisk(CountingDisk):
 
 
 class DyingDisk(CountingDisk):
-    """A disk that terminates the process without cleanup, with status `DEAD`, at operation number `dying`.
+    """A disk that simulates a crash. At operation number `dying`, it terminates the process without cleanup, with exit
+    status `DEAD`.
 
-    Unless `after` is true, a write at that point only writes the first half of its data.
+    If that operation is a write, only the first half of the data is written, unless `after` is true.
     """
 
     def __init__(self, dying: int, *, after: bool = False) -> None:

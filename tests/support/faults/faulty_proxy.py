@@ -36,12 +36,12 @@ STALL = Behaviour("stall")
 
 
 def cut_after(sent: int) -> Behaviour:
-    """Return a behaviour that drops all connections once `sent` bytes have been sent to the server."""
+    """Return a proxy behaviour that drops all connections once the given number of bytes has been sent to the server."""
     return Behaviour("cut", cut_bytes=sent)
 
 
 def answer(status: int, body: bytes, times: int = -1) -> Behaviour:
-    """Return a behaviour that responds to HTTP requests with `status` and `body` instead of forwarding them."""
+    """Make the proxy respond to HTTP requests with `status` and `body` instead of forwarding them."""
     return Behaviour("answer", status=status, body=body, times=times)
 
 

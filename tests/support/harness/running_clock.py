@@ -16,5 +16,6 @@ class RunningClock:
         return self.seconds
 
     def sleep(self, seconds: float) -> None:
-        # Advance by at least one second, because each poll scans all processes on the machine.
+        # Callers scan all processes on the machine each time they poll. Advance the clock by at least one second to
+        # limit the number of polls.
         self.seconds += max(seconds, 1.0)

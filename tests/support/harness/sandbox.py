@@ -19,7 +19,9 @@ from tools.peers import catalogue
 from tools.setup_environment import native_cache
 
 NO_SANDBOX = {SANDBOX_VARIABLE: ""}
-"""The environment that disables the sandbox, for a process whose `/` is already isolated by a chroot or private namespaces."""
+"""The environment variables that turn off the test sandbox. They are for processes whose root file system is already
+isolated by a chroot or by private namespaces.
+"""
 REAL_HOME = {"HOME": os.path.expanduser("~")}
 """The environment that restores the real home directory, for installers and compilers that need the user's settings and caches."""
 

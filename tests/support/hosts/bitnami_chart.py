@@ -133,7 +133,8 @@ class BitnamiChart(SimulatedStatefulSet):
                 variables["ETCD_ROOT_PASSWORD"] = PASSWORD
             else:
                 variables["ETCD_ROOT_PASSWORD_FILE"] = f"{_HOME}/password"
-        if variant is NEWEST:  # This is not a chart default, but without it the script cannot restart pod 0.
+        # The chart does not set this variable by default, but its script cannot restart pod 0 without it.
+        if variant is NEWEST:
             variables["ETCDCTL_USER"] = f"root:{PASSWORD}"
         self.container["env"][1:] = [{"name": name, "value": value} for name, value in variables.items()]
         self.container["volumeMounts"] = [{"name": "data", "mountPath": "/bitnami/etcd"}]

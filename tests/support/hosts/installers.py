@@ -19,8 +19,8 @@ _SECURITY = ("cert-file", "key-file", "trusted-ca-file", "client-cert-auth")
 
 @dataclass(frozen=True, kw_only=True)
 class Installer:
-    """One row of the installer table. `form` specifies how `flags` are passed to etcd, and `client` holds the paths of
-    the administrator's certificate and key.
+    """A description of how one installer sets up etcd. `form` specifies how it passes `flags` to etcd, and `client`
+    holds the paths of the administrator's certificate and key.
     """
 
     source: str

@@ -148,8 +148,8 @@ class Host(ProtectedHost):
             forget_daily_keys(self.place / "state")
 
     def offered(self) -> list[int]:
-        """Return the revision of the source that `recover` selects. If the choice is ambiguous, `recover` suggests
-        several commands, and the revision for each of them is returned.
+        """Return the revisions that `recover` offers to restore. This is normally just the revision of the selected
+        source. If the choice is ambiguous, `recover` suggests several commands, and the list has one revision for each.
         """
         if self.run("recover", "--plan", "--yes") != errors.SourceUnclear.kind.exit_status:
             return [self.plan()["revision_before"]]

@@ -336,7 +336,8 @@ class _ProcessHost(Host):
         environment = {name: f"{self.root}{text}" if text[:1] == "/" else text for name, text in variables.items()}
         is_started = threading.Event()
 
-        def supervise() -> None:  # `MORTAL` kills etcd when the thread that started it exits.
+        # This thread must outlive etcd, because the `MORTAL` prefix kills etcd when the thread exits.
+        def supervise() -> None:
             self._process = process = subprocess.Popen(
                 command, env=environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
             )

@@ -57,7 +57,9 @@ class _Reads:
 
     @property
     def seconds(self) -> list[float]:
-        """The read latencies, excluding failed reads from before the last outage, which do not reflect the machine's load."""
+        """The read latencies in seconds. Failed reads that began before the last outage are excluded, because they do
+        not reflect the machine's load.
+        """
         return [*self._answered, *(seconds for begun, seconds in self._failed if begun > self._last_outage)]
 
     def repeat(self, connect: Callable[[], Client]) -> None:
@@ -88,7 +90,9 @@ _open_blocks: list[_Reads] = []
 
 @contextmanager
 def timed_reads(*members: Callable[[], Client]) -> Iterator[None]:
-    """Measure read latency on each of `members` in the background during the block, for use by `judged`."""
+    """Measure each member's read latency in the background while the block runs. `judged` uses the measurements to tell
+    whether etcd really was slow when `doctor` reported a latency problem.
+    """
     reads = _Reads()
     for connect in members:
         threading.Thread(target=reads.repeat, args=(connect,), daemon=True).start()
@@ -101,7 +105,9 @@ def timed_reads(*members: Callable[[], Client]) -> Iterator[None]:
 
 
 def judged(report: Any) -> Any:
-    """Return the JSON report from `doctor`, with a latency-related cause removed if the test's client also observed slow reads."""
+    """Return the JSON report from `doctor`, ignoring slowness that is really due to a busy test machine. If the test's
+    own client also observed slow reads, a latency-related cause is removed from the report.
+    """
     if report["cause"] not in DELAYS or not any(are_slow(reads.seconds) for reads in _open_blocks):
         return report
     others = [finding for finding in report.get("findings", ()) if finding["code"] not in DELAYS]

@@ -183,8 +183,8 @@ def use(plane: ControlPlane, peer: Peer) -> None:
 
 
 CAUSES = (
-    # This case must come first. The other cases can make cp3 rejoin with a new member ID, after which etcd starts on
-    # the empty disk and logs a different message.
+    # This case must come first. The other cases can make cp3 rejoin with a new member ID. After that, etcd would start
+    # successfully on the emptied disk and log a different message.
     OneOfThree(30, "emptied in a running cluster", lose_disk, "database-damaged", "has already been bootstrapped"),
     OneOfThree(29, "disk went back", go_back, "data-apart", "out of range", without_log=False),
     OneOfThree(31, "emptied and other members named", lose_disk_and_members, "database-damaged", "validating peerURLs"),

@@ -49,24 +49,28 @@ class Condition(Enum):
     AHEAD = auto()
     """The member is stopped and has a write that the other members have lost."""
     DIVERGED = auto()
-    """The member is running, but one of its values differs from the other members."""
+    """The member is running, but one key has a different value than on the other members."""
     ALONE = auto()
     """Only this member was restored from an old snapshot, using etcdutl's default options."""
     SILENT = auto()
     BLOCKED = auto()
     """The member cannot connect to its peers, for example because its certificate has expired."""
 
-    # Rare conditions. Each modelled cluster uses at most one of them.
+    # The following conditions are rare. Each modelled cluster has at most one of them.
     CUT_OFF = auto()
     """The member is running with intact data, but a firewall rejects its connections."""
     ISOLATED = auto()
-    """Like `CUT_OFF`, but backstay's connections still work, as when backstay runs in a Job next to the pod."""
+    """The member is blocked by a firewall as in `CUT_OFF`, but backstay can still connect. This happens when backstay
+    runs in a Job next to the pod.
+    """
     HALF_CUT = auto()
     """The member is healthy but cannot reach one other follower."""
     NEVER_RAN = auto()
     LEARNER = auto()
     UNMARKED = auto()
-    """Like `AHEAD`, but the member crashed before its WAL marked the extra write as committed."""
+    """The member has a write that the other members have lost, as in `AHEAD`, but it crashed before its WAL marked that
+    write as committed.
+    """
     DEPOSED = auto()
     """The member was a leader without quorum. Its last entry was never acknowledged and has been superseded by a later leader."""
     SUCCEEDED = auto()
@@ -77,19 +81,23 @@ class Condition(Enum):
     JOINING = auto()
     ALARMED = auto()
     STRANGER = auto()
-    """The host was specified by mistake, and its stopped member belongs to another cluster."""
+    """The operator specified this host by mistake. Its etcd member is stopped and belongs to another cluster."""
     SALVAGED = auto()
     """The member's database is corrupt and the start of its WAL is missing, so its revisions were estimated during salvage."""
     UNREADABLE = auto()
-    """Like `SALVAGED`, but the WAL can only be replayed on top of the backup."""
+    """As with `SALVAGED`, the database is corrupt and the start of the WAL is missing. Here, the WAL can only be
+    replayed on top of the backup.
+    """
     COMPACTED = auto()
-    """The member is stopped and has compacted all the revisions that it shares with the other members."""
+    """The member is stopped. It has compacted every revision that it has in common with the other members, so none is
+    left to compare.
+    """
 
 
 COMMON = tuple(Condition)[: tuple(Condition).index(Condition.CUT_OFF)]
 RARE = tuple(condition for condition in Condition if condition not in COMMON)
 CONNECTED = (Condition.SERVING, Condition.DIVERGED, Condition.HALF_CUT, Condition.ALARMED)
-"""The conditions that count towards quorum. Members in these conditions serve requests if they are a majority."""
+"""The member states that count towards quorum. Members in these states serve requests if together they form a majority."""
 BEHIND_A_FIREWALL = (Condition.CUT_OFF, Condition.ISOLATED, Condition.HALF_CUT)
 WITHOUT_DATA = (Condition.EMPTIED, Condition.NEVER_RAN)
 WITHOUT_DATABASE = (Condition.DAMAGED, Condition.SALVAGED, Condition.UNREADABLE)
@@ -112,9 +120,11 @@ class Backup(Enum):
 
     # Rare cases.
     HELD = auto()
-    """The backup is under a retention hold if data was lost. It requires a private key, and no host has its fingerprint."""
+    """The backup can only be read with a private key, and no host has a summary of its contents (a fingerprint). If
+    data was lost, the backup is also under a retention hold.
+    """
     ARCHIVE = auto()
-    """There is also a change archive, which requires a private key."""
+    """The backup is accompanied by a change archive, which can be read only with a private key."""
     SET_ASIDE = auto()
     """There is no backup, only a data directory that an earlier recovery moved aside."""
     SALVAGE = auto()
@@ -150,7 +160,9 @@ class Host:
 
 @dataclass(frozen=True)
 class World:
-    """The true state of a modelled cluster. The backup is on the first reachable host and contains the history `OLD`."""
+    """The actual state of a simulated cluster. Its backup is stored on the first reachable host and contains the data
+    of the `OLD` history.
+    """
 
     hosts: tuple[Host, ...]
     store: Store
@@ -193,7 +205,7 @@ class World:
 
     @property
     def has_lost_backup(self) -> bool:
-        """Whether the backup shows that the members have lost their data."""
+        """Whether the members have lost their data and a backup exists as evidence of that loss."""
         return self.store is Store.EMPTIED and self.backup is not Backup.NONE
 
     def serves(self, host: Host) -> bool:
@@ -218,10 +230,10 @@ class World:
         )
 
     def after(self, history: History, replaced: Collection[str], removed: Collection[str]) -> World:
-        """Return the model after a recovery in which the `replaced` hosts now serve `history` and the `removed` hosts
-        have left the cluster.
+        """Return the model of the cluster after a recovery.
 
-        Other hosts are unchanged. The old backup is dropped from the model because a recovery finishes by taking a new
+        The hosts in `replaced` now serve the data in `history`, the hosts in `removed` have left the cluster, and the
+        other hosts are unchanged. The old backup is dropped from the model because a recovery finishes by taking a new
         one.
         """
         hosts = (
@@ -250,10 +262,11 @@ def seen_by_hosts(world: World, *, reads_sources: bool = True, has_hashes: bool 
 
 
 def seen_from(world: World, here: Host, *, has_lists: bool = True) -> ClusterState:
-    """Return the cluster state as seen by `doctor` and `recover` on the host `here`. They read the keys of healthy
-    members but not the values.
+    """Return the cluster state as `doctor` and `recover` would see it from the host `here`. These commands read the
+    keys of healthy members, but not the values.
 
-    If etcd requires a password, even the other members' member lists may be unavailable (`has_lists` is false).
+    If etcd requires a password, the commands may not even be able to read the member lists of the other members. Set
+    `has_lists` to false to simulate this.
     """
     own, serving = _member(world, here, 0, is_examined=True), [host for host in world.hosts if world.serves(host)]
     asked = tuple(_member(world, host, 0, is_examined=False) for host in serving)
@@ -273,8 +286,9 @@ def seen_from(world: World, here: Host, *, has_lists: bool = True) -> ClusterSta
 def seen_by_doctor(world: World, here: Host) -> ClusterState:
     """Return the cluster state as seen by `doctor` on the host `here`.
 
-    This extends `seen_from` with two observations: members without a leader report their status, and a wiped member
-    that has bootstrapped a new cluster shows a history break.
+    `doctor` sees two things that `seen_from` does not include:
+    * the status of members that have no leader
+    * the data loss (history break) of a wiped member that has bootstrapped a new cluster
     """
     state = seen_from(world, here)
     own, *others = state.members
@@ -294,8 +308,8 @@ def seen_with_votes(world: World, founder: Host) -> tuple[ClusterState, Source]:
     """Return the cluster state and the recovery source as seen by `founder`, the host that bootstraps the recovered
     cluster.
 
-    All reachable hosts are on standby, and the founder has received the status line of each. The recovery source is the
-    founder's own data.
+    At this point, every reachable host has stopped its etcd and reported its status to the founder. The founder
+    recovers from its own data.
     """
     lines = (_member(world, host, 0, is_examined=host in world.answering) for host in world.hosts)
     members = tuple(
@@ -402,8 +416,10 @@ def _list(world: World) -> tuple[Member, ...]:
 
 
 def _log(world: World, host: Host) -> RaftLog:
-    """Return the member's Raft log. A wiped cluster's new log is longer than the old logs, because monitoring requests
-    add entries.
+    """Return the member's simulated Raft log.
+
+    Monitoring requests add entries even to an empty etcd, so a wiped cluster is given a longer log than the old
+    members.
     """
     if host.condition in (Condition.ALONE, Condition.FOUNDED_ALONE):
         return RaftLog(EntryId(1, 2))
@@ -445,8 +461,8 @@ def _own_source(world: World, host: Host) -> Source:
 
 
 def _other_sources(world: World) -> list[Source]:
-    """Return the recovery sources other than the members' current data. On hosts without backups, these include the
-    revision before a mass deletion.
+    """Return the sources that a recovery could use besides the members' current data. If a host has no backups and its
+    etcd has suffered a mass deletion, the revision before the deletion is one such source.
     """
     first = world.answering[0]
     drained = (host for host in world.answering if host.history[-1:] == (DELETION,))

@@ -135,7 +135,7 @@ def no_answer(kind: errors.ErrorKind = errors.EndpointUnreachable.kind) -> Endpo
 
 
 def stored(**changes: object) -> Facts:
-    """Return the facts for an unavailable member whose data files were inspected instead."""
+    """Return the facts that `doctor` would have if it could not query a member and inspected the member's data files instead."""
     return facts(live=None, stored=replace(StoredFacts(Path("/var/lib/etcd/member/snap/db"), None), **changes))  # type: ignore[arg-type]
 
 

@@ -67,8 +67,8 @@ _CLONE_NEWNET = 0x40000000
 
 
 def typed(process: int, root: str, words: list[str], lines: int, said: str) -> None:
-    """Run `backstay recover` in the network namespace of `process`. The command exits abruptly after `lines` journal
-    entries, unless `lines` is 0.
+    """Run `backstay recover` in the network namespace of `process`. Unless `lines` is 0, simulate a crash by exiting
+    abruptly after that many entries have been written to the recovery journal.
     """
     with open(f"/proc/{process}/ns/net") as network:
         assert ctypes.CDLL(None, use_errno=True).setns(network.fileno(), _CLONE_NEWNET) == 0
@@ -221,8 +221,8 @@ def copy(source: Path, target: Path) -> None:
 
 
 def script(chance: random.Random) -> list[list[str]]:
-    """Generate a random sequence of commands issued by several administrators. Most of them vote for the same founding
-    member, but some votes arrive too late.
+    """Generate a random sequence of recovery commands issued by several administrators. Most of the votes
+    (`--stand-by --for`) choose the same host to bootstrap the new cluster, but some votes arrive too late.
     """
     chosen, rival, _ = chance.sample(NAMES, 3)
     votes = [[name, "--stand-by", "--for", chance.choice((chosen, chosen, chosen, rival))] for name in NAMES]
@@ -295,7 +295,7 @@ def finish(hosts: Elections, type_on: Any, others: Any, chance: random.Random) -
                 type_on(name, "--stand-by", "--for", founder, *others(name))
         if type_on(founder, "--from", str(hosts.planes[founder].data), *others(founder)) == 0:
             return
-        # The recovery may have started earlier, in which case the error suggests `--resume`.
+        # The command also fails if the recovery was already started. Its error then suggests `--resume`, so try that.
         if type_on(founder, "--resume") == 0:
             return
     raise AssertionError("no host founds a cluster, and nothing is in the way")

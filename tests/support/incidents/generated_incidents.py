@@ -378,7 +378,9 @@ FAULTS = {
     "40-start-pending": Fault("unit-type", _make_unit_wait_for_fork, setups=("unit",)),
 }
 _DRAWN_APART = ("40-start-pending",)
-"""Faults that are only used by `generate_with`, so that the cases produced by `generate` do not change."""
+"""Faults that only `generate_with` uses. They are excluded from `generate` because adding them would change the test
+cases that it produces.
+"""
 
 
 # --- Probes that get no answer on the subject ---------------------------------------------------------------------------------
@@ -390,8 +392,8 @@ PROBES = (
 
 
 def closed_urls(probe: str, site: Site) -> list[str]:
-    """Return the URLs to block if `probe` is a port probe. These are the other members' URLs, or the host's own URLs in
-    a single-member cluster.
+    """Return the URLs to block for `probe`, or an empty list if it does not test a port. These are the other members'
+    URLs, or the host's own URLs in a single-member cluster.
     """
     planes = [host.plane for host in site.others or site.hosts]
     return [plane.endpoint for plane in planes if "client-port" in probe] + [

@@ -136,7 +136,9 @@ class Scene:
         return said
 
     def fix(self, *options: str) -> dict[str, Any]:
-        """Run `doctor --fix --yes` and return its JSON report, ignoring slowness that the test's client also observed."""
+        """Run `doctor --fix --yes` and return its JSON report. If `doctor` blames high latency and the test's own reads
+        were also slow, that diagnosis is removed from the report.
+        """
         with timed_reads(self.plane.client):
             return judged(self.doctor("--fix", *options, "--yes"))
 

@@ -67,7 +67,7 @@ def gained(*gains: Mapping[str, Any], seconds: float = 60) -> tuple[Vitals, ...]
 
 
 def watched(gain: Counters | None = None, **seen: Any) -> tuple[Vitals, ...]:
-    """Return the members' metrics, with `seen` as the observations that `doctor` made on cp2."""
+    """Return the metrics of three members. The keyword arguments specify what `doctor` observed on the second member, cp2."""
     first, second, third = gained({}, {}, {})
     period = Period(start=TIME - 6, end=TIME, gain=gain or Counters(syncs=90, sync_milliseconds=180))
     return first, replace(second, observation=Observation(period=period, **seen)), third

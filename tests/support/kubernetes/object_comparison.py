@@ -11,7 +11,9 @@ State = dict[Name, Json]
 
 
 def family(name: Name, each: Json) -> Name | None:
-    """Return a key that a controller-managed pod or EndpointSlice shares with its replacement, or None for other objects."""
+    """Return an identifier that stays the same when a controller replaces a pod or EndpointSlice. Return None for all
+    other objects.
+    """
     labels, owners = each["metadata"].get("labels", {}), each["metadata"].get("ownerReferences")
     # An EndpointSlice without endpoints stays attached to its Service even after it has lost its owner reference.
     if labels.get("endpointslice.kubernetes.io/managed-by", "").endswith("controller.k8s.io"):
@@ -53,8 +55,8 @@ def lasting(name: Name, each: Json) -> Json:
     generation = metadata.get("generation")
     for field in ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields", "generateName"):
         metadata.pop(field, None)
-    # The controller adds this annotation if it numbers a ReplicaSet before it sees the older ones. The final revision
-    # number is still compared.
+    # Ignore this annotation because it depends on timing: the Deployment controller adds it after numbering a
+    # ReplicaSet before seeing the older ones. The final revision number is still compared.
     metadata.get("annotations", {}).pop("deployment.kubernetes.io/revision-history", None)
     if name[0].startswith("persistentvolume"):
         each["status"] = status["phase"]

@@ -79,8 +79,10 @@ class Host:
         return result
 
     def type_until_quiet(self, page: str, command: str, more: str = "") -> Result:
-        """Repeat a `doctor` command until it exits with status 0. Fail the test if `doctor` reports a problem although
-        the test's own requests were fast and successful.
+        """Repeat a `doctor` command until it exits with status 0.
+
+        The test times its own requests in the meantime. If they were all fast and successful, a problem reported by
+        `doctor` is a false alarm and fails the test.
         """
         deadline = time.monotonic() + WAIT_SECONDS
         while True:

@@ -204,7 +204,7 @@ def _delete_and_compact(life: Installation) -> None:
 def recover_earlier_state(life: Installation) -> None:
     """Deliberately restore the cluster to a few minutes earlier, discarding changes that are already archived."""
     life.let_client_write()
-    saved = life.site.now  # The requested time may resolve to either of the next two scheduled runs.
+    saved = life.site.now  # Restoring to `wanted` may yield the state at either of the next two runs.
     life.user.let_timers_fire(2, 2)
     wanted = life.site.now
     for _ in range(2):
@@ -349,7 +349,7 @@ def lost_member(life: Installation) -> Iterator[None]:
     if cluster.api_machine:
         cluster.reinstall_api_servers()
     user.sleep()
-    user.sleep()  # After a second night, the other hosts also notice the lost machine's missing backups.
+    user.sleep()  # By the second night, the other hosts also notice that the lost machine takes no backups.
 
 
 ORDINARY: dict[str, Callable[[Installation], None]] = {
@@ -378,8 +378,8 @@ BROKEN_BY: dict[str, dict[str, object]] = {
     "storage-away": {"backups_work": False},
     "overwritten-key": {"backups_work": False},
 }
-"""The effects of each incident that the referee (`tests.support.referee`) cannot observe. The test passes them in as
-known facts.
+"""The effects that the test must declare for each incident, because the checker of backstay's messages
+(`tests.support.referee`) cannot observe them.
 """
 ACCIDENTS: dict[str, Callable[[Installation], AbstractContextManager[None]]] = {
     "deleted-namespace": deleted_namespace,

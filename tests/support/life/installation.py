@@ -1,5 +1,5 @@
-"""A cluster with backups that are set up as in the README, and the manual's procedure for recovering after all machines
-are lost.
+"""Sets up a cluster with backups as described in the README, and implements the manual's procedure for recovering from
+the loss of all machines.
 """
 
 import contextlib
@@ -62,7 +62,9 @@ class Installation:
         ]["token"]
 
     def hear(self, *, is_accident: bool, **known: Any) -> None:
-        """Have the referee check backstay's messages from one scheduled run and from commands run on one member.
+        """Check that backstay's messages match the real state of the cluster. The test's referee checks the messages
+        from one scheduled run and from commands run on one member.
+
         `known` tells the referee what an incident has broken.
         """
         self.referee.new_alerts()  # Discard the alerts from earlier steps.

@@ -30,7 +30,9 @@ ACCIDENTS = (
     "lost-machine",
 )
 SEEDS = (7618, 14458, 14675, 15134, 20179, 20986, 25405, 28409)
-"""Seeds whose plans together cover every possible pair of setup options and events."""
+"""The random seeds for generating test plans. They were chosen so that every possible pair of setup options and events
+occurs in at least one plan.
+"""
 _EVENTS_OF_A_LIFE = 11
 _CHOICES = {
     "hosts": (1, 3),
@@ -44,8 +46,10 @@ _CHOICES = {
 
 @dataclass(frozen=True, kw_only=True)
 class Setup:
-    """The installation options for a lifecycle test. If `is_apart` is true, the API server runs on a separate machine.
-    `far` is the type of the second repository; the first is on a disk.
+    """The installation options for a lifecycle test.
+
+    * `is_apart`: whether the API server runs on a separate machine.
+    * `far`: the storage type of the second repository. The first repository is always on a disk.
     """
 
     hosts: int = 1
@@ -69,8 +73,8 @@ class Setup:
 
 @dataclass(frozen=True, kw_only=True)
 class Plan:
-    """A setup and its events. `seed` drives the random choices within events. A plan that includes an upgrade starts
-    with backstay 0.9.0.
+    """A lifecycle test scenario: an initial setup and the events that follow. `seed` determines the random choices
+    within the events. A scenario that includes an upgrade starts with backstay 0.9.0.
     """
 
     seed: int = 0
@@ -79,7 +83,7 @@ class Plan:
 
     @property
     def pairs(self) -> set[frozenset[str]]:
-        """The pairs of setup options and events that this plan covers."""
+        """The pairwise coverage of this test plan: every combination of two of its setup options and events."""
         choices = (f"{name}={value}" for name, value in dataclasses.asdict(self.setup).items())
         return set(map(frozenset, itertools.combinations((*choices, *self.events), 2)))
 

@@ -30,7 +30,9 @@ MOST_COMMANDS = 3
 WARNINGS = 3
 _BATCH_SECONDS, _ARCHIVE_SECONDS = 15, 60
 _SKIPPED = "--skip clock"
-"""The option that skips the clock check, because only backstay uses the simulated clock."""
+"""The option that skips the clock check. The check must be skipped because backstay runs on the simulated clock while
+everything else uses the real one.
+"""
 _COMMAND = re.compile(
     r"(?:(?<=`)|(?<=  )|(?<=: )|^)((?:sudo (?:--\S+ )?)?(?:backstay|systemctl) [a-z][^`\n]*)", re.MULTILINE
 )
@@ -51,8 +53,8 @@ def require(condition: object, otherwise: str) -> None:
 
 
 class User:
-    """A simulated user. `credentials` holds the environment variables for the bucket and etcd. Stall warnings are
-    tolerated if `client` also sees slow requests.
+    """A simulated user. `credentials` holds the environment variables for the bucket and etcd. The user ignores
+    warnings that etcd has stalled if the test's own `client` also sees slow requests.
     """
 
     def __init__(self, cluster: Cluster, site: Site, client: Client) -> None:
@@ -172,8 +174,8 @@ class User:
         return json.loads(screen.text)[0]
 
     def find_alarms(self) -> list[tuple[Machine, Screen]]:
-        """Return the `status` and `doctor` results that have a non-zero exit status. If `doctor` reports an error, only
-        its result is returned, because etcd must be fixed before the backups.
+        """Run `status` and `doctor`, and return the results that have a non-zero exit status. If `doctor` reports an
+        error, the `status` results are omitted, because etcd has to be fixed before any backup problems are.
         """
         first, is_alone = self._cluster.members[0], len(self._cluster.members) == 1
         statuses = [(machine, self._look_at_status(machine)) for machine in self._cluster.members]
@@ -236,11 +238,11 @@ class User:
                 self._site.note(f"ALERT {alert['state']}: {alert['text']}")
 
     def _await_archive(self) -> None:
-        """Wait for a new archive batch, because after a clock jump the archive appears stalled until then. During an
-        incident the wait may time out.
+        """Wait for a new archive batch after the clock has jumped. Until one is written, the archive appears to have
+        stalled. During an incident, the wait may time out.
 
-        The archive reads the time once per second, so a batch written just after the jump may still carry the earlier
-        time.
+        The archiver reads the clock only once per second, so a batch written just after the jump may still carry the
+        earlier time.
         """
         jumped, mounts = time.time() + 2, self._cluster.members[0].path("/mnt")
 

@@ -1,4 +1,6 @@
-"""The referee's interface to a real cluster in a test VM, which uses the real systemd timer."""
+"""Gives the referee, which checks backstay's messages against the known facts, access to a real cluster in a test VM.
+The VM uses the real systemd timer.
+"""
 
 import json
 from collections.abc import Sequence
@@ -25,8 +27,10 @@ _LAST_END = "systemctl show --value -p ExecMainExitTimestampMonotonic backstay-e
 
 
 class ClusterStage:
-    """The referee's interface to a test VM. Alerts go to a webhook in the VM that stores them under /run. The clock
-    check is skipped because the VM has no time server.
+    """Gives the referee, which checks backstay's messages against the known facts, access to a test VM.
+
+    Alerts go to a webhook in the VM that stores them under /run. `doctor` skips its clock check because the VM has no
+    time server.
     """
 
     doctor = "sudo backstay doctor --skip clock"

@@ -1,4 +1,6 @@
-"""The referee, which collects backstay's alerts and command output, checks them, and tries the commands that they suggest."""
+"""A test helper (the referee) that collects backstay's alerts and command output, checks them, and runs the commands
+that they suggest.
+"""
 
 import html
 import re
@@ -67,8 +69,8 @@ class Referee:
         *,
         runs_timer: bool = True,
     ) -> list[Statement]:
-        """Trigger a scheduled run, then check the new alerts and the output of `speakers` on `hosts` (by default all
-        hosts). Returns the collected statements.
+        """Trigger a scheduled run, then check what backstay reports. This covers the new alerts and the output of each
+        reporting command in `speakers`, run on each of `hosts` (by default all hosts). Return the collected statements.
         """
         if runs_timer:
             self._stage.run_timer()
@@ -84,8 +86,8 @@ class Referee:
         return self.heard
 
     def new_alerts(self) -> list[Statement]:
-        """Return the alerts received since the last call. A scenario can call this to discard alerts that predate its
-        current facts.
+        """Return the alerts received since the last call. A scenario can call this to discard alerts that were sent
+        before the situation that it is now checking.
         """
         alerts = self._stage.alerts()
         new, self._heard_alerts = alerts[self._heard_alerts :], len(alerts)
@@ -157,8 +159,8 @@ def page_text(page: str) -> str:
 
 
 def _named_host(text: str, line: str, hosts: Sequence[str]) -> str:
-    """Return the host on which `text` advises running `line`, or an empty string if it does not mention one of `hosts`.
-    The name in the text may have a suffix.
+    """Return the host on which the advice in `text` says to run the command `line`, or an empty string if it names none
+    of `hosts`. A host name also matches if it is followed by a suffix in the text.
     """
     words = " ".join(text.split())
     return next((host for host in hosts if re.search(rf"{re.escape(line)}` on {re.escape(host)}\b", words)), "")

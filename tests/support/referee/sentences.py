@@ -43,14 +43,14 @@ _SLACK = timedelta(minutes=1)
 
 
 def false_sentences(said: Statement, truth: Truth) -> list[str]:
-    """Return a message for each claim in `said` that contradicts `truth`."""
+    """Check backstay's output (`said`) against what actually happened (`truth`), and return a message for each false claim."""
     checks = (_all_clears, _members, _states, _times, _ages)
     return [f"{said}: {fault}" for check in checks for fault in check(said, truth)]
 
 
 def _all_clears(said: Statement, truth: Truth) -> Iterator[str]:
-    """Yield a message for each unjustified all-clear. `status`, the console and alerts cover etcd and its backups;
-    `doctor` also covers kubectl.
+    """Yield a message for each claim that everything works when it does not. Such a claim by `status`, the console or
+    an alert covers etcd and its backups. A claim by `doctor` also covers kubectl.
     """
     hosts = [said.host] if said.host else truth.hosts
     broken = []

@@ -1,4 +1,6 @@
-"""The referee's interface to `TimerHosts`, whose commands run in the test process."""
+"""An adapter that lets the referee (which checks backstay's messages against known facts) use `TimerHosts`. The
+commands of these hosts run in the test process.
+"""
 
 import shlex
 from collections.abc import Sequence
@@ -11,8 +13,8 @@ from tests.support.backups.timer_hosts import TimerHosts
 
 
 class TimerStage:
-    """The referee's interface to `TimerHosts`. `running` lists the hosts that are powered on. Scheduled runs are two
-    minutes apart.
+    """The adapter through which the test's output checker (the referee) uses `TimerHosts`. `running` lists the hosts
+    that are powered on. Scheduled runs are two minutes apart.
     """
 
     doctor = "sudo backstay doctor --skip clock,space,releases,stalls"

@@ -1,5 +1,5 @@
-"""Data types for the facts known to a test scenario and for backstay's statements. A fact that is None is unknown and
-is not checked.
+"""Data types for comparing what backstay reports with what actually happened in a test scenario. A fact that is None is
+unknown and is not checked.
 """
 
 from collections.abc import Collection, Mapping

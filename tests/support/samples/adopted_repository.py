@@ -1,4 +1,6 @@
-"""Makes a golden repository from any release writable, by installing a root key known to the tests and admitting a new host."""
+"""Lets tests write to a golden repository (a sample created by any backstay release). It installs a root key that the
+tests know and grants access to a new host.
+"""
 
 import tarfile
 from contextlib import nullcontext
@@ -13,7 +15,7 @@ from tests.support.backups.format_1 import creating_format_1
 from tests.support.commands.repository_cli import RepositoryCli
 
 DATA = Path(__file__).parents[2] / "data"
-# This archive is not a repository; it only adds files to host-6084967.tar.xz.
+# This tar file is not a complete repository. It only contains additional files for host-6084967.tar.xz.
 _AUDIT = DATA / "repository/audit.tar.xz"
 GOLDEN_ARCHIVES = sorted(
     path for folder in ("repository", "hosts") for path in (DATA / folder).glob("*.tar.xz") if path != _AUDIT

@@ -67,7 +67,7 @@ def expectation(name: str) -> dict[str, Any]:
     shared: dict[str, Any] = json.loads((ROOT / folder / "expect.json").read_bytes())
     if not entry or name == FOREIGN_MINIMAL:
         return shared
-    # The file for the corrupt snapshots also holds the results for the intact snapshot.
+    # The expect.json of the corrupt snapshots also contains the expected results for the intact snapshot.
     chosen: dict[str, Any] = shared.get("cases", shared)[entry]
     return chosen
 

@@ -56,14 +56,18 @@ class Case:
 
     @property
     def is_real(self) -> bool:
-        """Whether the objects were created by users and controllers. In the `-raw` case they are randomly generated."""
+        """Whether the objects were created by real users and controllers. Test cases whose name ends in `-raw` contain
+        randomly generated objects instead.
+        """
         return not self.name.endswith("-raw")
 
     def is_compared(self, line: dict[str, Any]) -> bool:
         """Check whether backstay's JSON for this object must match the API server's.
 
-        Objects without recorded JSON are not compared. Neither are randomly generated objects that are stored in an API
-        version that is not served, except for CRDs.
+        The comparison is skipped in two cases:
+        * No JSON was recorded for the object.
+        * The object is randomly generated, is not a CRD, and is stored in an API version that the API server does not
+          serve.
         """
         is_converted = "not served" in line.get("note", "") and line["storedKind"] != "CustomResourceDefinition"
         return line["json"] is not None and (self.is_real or not is_converted)
@@ -77,10 +81,10 @@ class Case:
         return found
 
     def excepted(self, key: str) -> set[str]:
-        """Return the JSON paths that may differ for `key`.
+        """Return the JSON paths at which the object `key` is allowed to differ from the expected result.
 
-        For randomly generated objects, these are the fields that the API server changes. For real objects, the only
-        such field has a default that depends on an alpha feature gate.
+        For randomly generated objects, these are the fields that the API server changes. For real objects, only a
+        container's `resizePolicy` may differ, because its default depends on an alpha feature gate.
         """
         return {".spec.containers[].resizePolicy"} if self.is_real else self._excepted.get(key, set())
 

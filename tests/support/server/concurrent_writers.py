@@ -1,7 +1,7 @@
 """Helpers that send concurrent writes to a server until it fails, and read back its contents.
 
-acknowledged, _ = write_until_broken(server)
-assert acknowledged.items() <= everything(server).items()
+Use `write_until_broken` to collect the acknowledged writes, and then assert that `everything(server)` contains all of
+them.
 """
 
 import grpc

@@ -57,8 +57,8 @@ def pages_of_records(data: bytes) -> dict[bytes, set[int]]:
 
 
 def silent_pages(data: bytes) -> set[int]:
-    """Return the pages whose corruption cannot be detected. Such a page holds only the last value of a leaf, or the
-    final few bytes of that value.
+    """Return the pages in which corruption would go undetected because they contain nothing but value data. Such a page
+    holds either the last value of a leaf or just the final few bytes of that value.
     """
     bucket = open_database(data).bucket(schema.KEY)
     assert bucket is not None

@@ -77,8 +77,9 @@ class Killed:
                 wire.ask_raw(channel, "Maintenance/Defragment", rpc.DefragmentRequest(), rpc.DefragmentResponse)
 
     def _kill_after(self, happens: Callable[[], bool], at_most: float) -> None:
-        """Start the server, check that no write was lost, and kill it under load up to `at_most` seconds after
-        `happens` becomes true. Then verify the data with a real etcd.
+        """Run one crash test. Start the server, check that no earlier write was lost, and put it under load. Once
+        `happens` returns true, kill the server after a random delay of up to `at_most` seconds. Then verify the data
+        with a real etcd.
         """
         self._round += 1
         has_happened = threading.Event()

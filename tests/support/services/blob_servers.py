@@ -174,7 +174,8 @@ class LockingS3Server(S3Server):
 
     def command(self) -> Sequence[str | Path]:
         *options, _, _, data = super().command()
-        # Do not use the metadata sidecar, because with it an object that is deleted and uploaded again stays deleted.
+        # Do not store metadata in a sidecar directory. In that mode, a deleted object stays deleted even after it is
+        # uploaded again.
         return (*options, "--versioning-dir", self._versions, data)
 
     def __enter__(self) -> Self:

@@ -73,7 +73,8 @@ pub enum Convert {
 }
 
 impl Convert {
-    /// Selects the conversion from a numeric code defined in `native_message.py` and an optional Python function.
+    /// Selects how a value is converted. `number` is one of the conversion codes defined in `native_message.py`, and
+    /// `call` is an optional Python function for the conversion.
     fn from(number: usize, call: Option<Py<PyAny>>) -> Self {
         match (call, number) {
             (Some(call), 5) => Self::Json(call),
@@ -107,10 +108,11 @@ pub struct Plan {
     steps: Vec<Step>,
     quick: Vec<u16>,
     others: Vec<(u64, u16)>,
-    /// The fields that appear in the output for an empty message, or `None` until the plan has been populated.
+    /// The fields that are output even if the protobuf message is empty. This is `None` until the decoding plan has
+    /// been populated.
     pub template: Option<Py<PyDict>>,
-    /// Nested messages that appear in the output even if they are not stored. Each entry contains the name, the plan
-    /// index and whether the fields are inlined.
+    /// The nested messages that appear in the output even if they are absent from the stored data. Each entry contains
+    /// the field name, the index of the message's decoding plan, and whether its fields are inlined into the parent.
     pub structs: Vec<(Py<PyString>, usize, bool)>,
     /// A post-processing function for types that are represented by one of their fields instead of an object.
     pub finish: Option<Py<PyAny>>,

@@ -59,7 +59,8 @@ impl Call {
 pub(super) enum RequestState {
     /// The call's single request message is still being received, or the call has been postponed (see `backpressure`).
     Incomplete(CallStart, Deframer),
-    /// The request has been fully received. Contains the call ID if Python can defer the response.
+    /// The request has been fully received. The value is the call's ID if the Python handler is allowed to respond
+    /// later.
     Complete(Option<u64>),
     /// The call is a stream on which the client may send multiple messages.
     Stream(Arc<Stream>, Deframer),
@@ -91,7 +92,8 @@ pub(super) struct Sending {
     pub is_ready: bool,
     /// Whether the stream is in `Session::blocked`.
     pub is_blocked: bool,
-    /// Whether to notify Python when the client has read most of the queued `messages`.
+    /// Whether Python is waiting to be notified that there is room for more output, which is when the client has read
+    /// most of the queued `messages`.
     pub wants_room: bool,
     /// The outgoing queue. Each entry holds one message, part of a message, or several messages for watches that share
     /// the stream.
@@ -100,7 +102,8 @@ pub(super) struct Sending {
     pub unfinished: usize,
     /// The total size of `messages` in bytes.
     pub waiting: usize,
-    /// The size of a unary response plus `CALL_BYTES`, if the response could not be sent immediately. Otherwise 0.
+    /// The memory counted for a unary response that could not be sent immediately: its size plus `CALL_BYTES`. It is 0
+    /// if there is no such response.
     pub undelivered: usize,
     /// The status to send after the last message.
     pub end: Option<Status>,

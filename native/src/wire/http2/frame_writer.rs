@@ -272,7 +272,8 @@ impl Session {
         }
     }
 
-    /// Reports the completion of a call after `turn` has written its final frame, and removes the call.
+    /// Reports that a call has completed, and removes it. This runs after the call's final frame has been written (see
+    /// `turn`).
     fn finish_stream(&mut self, stream: u32, status: &Status) {
         let request = self.calls.get(&stream).map(|call| &call.request);
         if let Some(RequestState::Stream(own, _)) = request {

@@ -17,16 +17,17 @@ use crate::wire::lock::lock;
 use std::cell::RefCell;
 use std::time::Duration;
 
-/// The cost limits for each byte that the client sends: the number of accesses to open calls, and the memory used in
-/// bytes. Any work that scales with the number of open streams exceeds the access limit.
+/// Limits on the server's cost per byte that the client sends: how often it accesses an open call, and how many bytes
+/// of memory it uses. The first limit is low enough to detect any work that grows with the number of open streams.
 const MOST_VISITS: usize = 3;
 const MOST_MEMORY: usize = 2000;
-/// The minimum number of bytes that a step must send for its cost to be checked, because a single frame may complete
-/// work started by many earlier frames.
+/// The cost of a step is checked only if it sends at least this many bytes. A shorter step could look too expensive per
+/// byte, because a single frame may complete work that many earlier frames started.
 const SHORTEST_STEP: usize = 1000;
 /// The maximum number of bytes that a client sends.
 const LONGEST: usize = 256 << 10;
-/// The number of most expensive recipes to keep, separately for work and for memory.
+/// The number of generated clients (recipes) that the search keeps. It keeps this many that cause the most work, and
+/// this many that use the most memory.
 const KEPT: usize = 8;
 
 /// A client action that a fuzzing recipe can repeat.
@@ -42,7 +43,8 @@ enum Step {
     Data(usize),
     /// A SETTINGS frame that sets `SETTINGS_INITIAL_WINDOW_SIZE`.
     InitialWindow(u32),
-    /// A WINDOW_UPDATE frame for the connection, or for the stream at the given distance from the newest one.
+    /// A WINDOW_UPDATE frame for the connection or for one stream. The stream is selected by counting back from the
+    /// newest one.
     Window(Option<u32>, u32),
     /// An RST_STREAM frame for the newest stream.
     Reset,
@@ -88,7 +90,8 @@ fn any_step(chance: &mut Chance) -> Step {
     step(chance, kind)
 }
 
-/// Generates a recipe that opens many calls and then sends many frames of one type.
+/// Generates a recipe (a list of frame types and repeat counts) for a client that opens many calls and then sends many
+/// frames of one type.
 fn fresh(chance: &mut Chance, kind: usize) -> Recipe {
     let open = Step::Open {
         method: chance.below(PATHS.len()),
@@ -174,7 +177,7 @@ fn write(out: &mut Vec<u8>, step: Step, stream: &mut u32, indexed: &mut Option<u
 /// The server's cost per byte sent by a client.
 #[derive(Default)]
 struct Cost {
-    /// The accesses to open calls per byte in the most expensive step.
+    /// How often the server accessed an open call, per byte sent, in the most expensive step.
     visits: usize,
     /// The CPU time per byte in the slowest step.
     nanoseconds: u64,

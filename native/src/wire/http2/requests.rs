@@ -254,7 +254,8 @@ impl Session {
         self.update_window(stream);
     }
 
-    /// Retries up to `RESUMED` of the streams that `read_messages` paused, oldest first.
+    /// Resumes reading from the streams that `read_messages` paused, oldest first. Each call retries at most `RESUMED`
+    /// streams.
     pub(super) fn resume(&mut self) {
         for _ in 0..RESUMED.min(self.paused.len()) {
             let Some(stream) = self.paused.pop_front() else {
@@ -268,8 +269,8 @@ impl Session {
         self.pass_on();
     }
 
-    /// Rejects incomplete and postponed requests that have not received data since the previous check. A stream that is
-    /// paused, or idle between messages, is not considered stalled.
+    /// Rejects stalled requests. An incomplete or postponed request is stalled if no data has arrived for it since the
+    /// previous check. A stream that is paused, or idle between messages, is not considered stalled.
     pub(super) fn end_stalled_requests(&mut self) {
         let mut stalled = Vec::new();
         for (stream, call) in &mut self.calls {
@@ -349,7 +350,8 @@ impl Session {
                 shared.traffic.ended(place, cancelled.code, took);
             }
             RequestState::Complete(Some(number)) => {
-                // If Python has not deferred the call yet, `delivery` will detect the cancellation later.
+                // Python may not have deferred the call yet. In that case, the `delivery` task detects the cancellation
+                // later.
                 if let Some(waiting) = shared.deferred.take(number) {
                     let (method, took) = (waiting.place(), waiting.started.elapsed());
                     shared.traffic.ended(method, cancelled.code, took);

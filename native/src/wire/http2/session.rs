@@ -83,8 +83,9 @@ pub struct Session {
     pub(super) initial_window: i64,
     /// Streams that are ready to send.
     pub(super) ready: VecDeque<u32>,
-    /// Streams that are blocked by flow control, each stored with its negated `credit`. A stream can send again once
-    /// the client's initial window exceeds that value.
+    /// Streams that are blocked by flow control, each stored with its negated `credit`. A stream's send window is its
+    /// `credit` plus the client's initial window, so it can send again once the initial window exceeds the stored
+    /// value.
     pub(super) blocked: BTreeSet<(i64, u32)>,
     /// The sum of `Sending::undelivered` for all open calls.
     pub(super) undelivered: usize,

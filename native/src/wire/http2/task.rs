@@ -82,7 +82,8 @@ impl Task<'_> {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Option<ErrorCode>> {
         let end = self.turn(cx);
         if self.shared.inbox.can_answer_here() {
-            // Let `delivery` handle the calls after the other connections have queued theirs.
+            // Wake the `delivery` task instead of handling the calls now, so that the other connections can queue their
+            // calls first.
             self.shared.outbox.wake();
         } else {
             self.shared.inbox.wake_python();

@@ -25,11 +25,11 @@ _FIRING_FOR = {
     "notice": timedelta(minutes=15),
     "ok": timedelta(minutes=-5),
 }
-"""The offset from now to an alert's `endsAt`, by message state. Without `endsAt`, Alertmanager resolves an alert that
-is not resent within minutes.
+"""How far from now to set an alert's `endsAt` in Alertmanager, for each message state. Without `endsAt`, Alertmanager
+resolves an alert that is not sent again within a few minutes.
 
-The offset for `ok` is negative to allow for clock skew, because Alertmanager resolves an alert only when `endsAt` has
-passed on its own clock.
+For `ok`, the time is set in the past to allow for clock skew, because Alertmanager resolves an alert only once `endsAt`
+has passed on its own clock.
 """
 _JSON = {"Content-Type": "application/json"}
 _TEXT = {"Content-Type": "text/plain; charset=utf-8"}

@@ -30,7 +30,7 @@ class Unresolved(NamedTuple):
 
 
 class Resolved(NamedTuple):
-    """The successfully parsed receivers and the file references that could not be resolved."""
+    """The alert receivers that were parsed successfully, and the references to receiver files that could not be resolved."""
 
     receivers: tuple[Receiver, ...]
     unresolved: tuple[Unresolved, ...]

@@ -100,7 +100,9 @@ BREAKS = Topic(
     ok_text="Resolved on {}: the data was restored, or the loss was acknowledged.\n",
 )
 _KEYS_GONE = replace(BREAKS, failing="Mass deletion detected in cluster {}", left_to_others=timedelta.max)
-"""The topic used instead of `BREAKS` when data loss is only suspected because many keys were deleted."""
+"""The alert for a mass deletion. It replaces the data loss alert (`BREAKS`) when the only evidence of a loss is that
+many keys were deleted.
+"""
 ARCHIVE = Topic(
     name="BackstayArchiveFailed",
     failing="Continuous archiving for {} is failing",
@@ -121,8 +123,8 @@ _UNSAVED_CHANGES = replace(
     grace_period=timedelta(0),
     left_to_others=REMIND_AFTER,
 )
-"""The topic used instead of `STALLED_ARCHIVE` when archiving runs from a timer. It alerts immediately because the
-underlying finding is already delayed by an hour.
+"""The alert topic that replaces `STALLED_ARCHIVE` when archiving runs from a timer. It has no grace period, because the
+problem is reported only once it has lasted an hour.
 """
 VERDICT = Topic(
     name="BackstayNeedsAttention",
@@ -165,10 +167,13 @@ TOPICS = tuple(_FILES)
 
 @dataclass(frozen=True, slots=True)
 class LastAlert:
-    """The stored state of an alert. `codes` and `time` describe the last message sent. `present` holds the current
-    problems, and `since` is when they began.
+    """The stored state of an alert.
 
-    `checked` is the time of the last check. It is recorded only for `ETCD` and for topics that have a grace period.
+    * `codes`, `time`: the problem codes and time of the last message sent
+    * `present`: the current problems
+    * `since`: when the current problems began
+    * `checked`: the time of the last check, recorded only for the `ETCD` alert topic and for topics that have a grace
+      period
     """
 
     codes: tuple[str, ...] = ()
@@ -229,7 +234,7 @@ def further_alert_file(state: Path, cluster: str, topic: Topic, receiver: Receiv
 
 
 def open_problems(state: Path, cluster: str, topics: Iterable[Topic]) -> list[Problem]:
-    """Return the unresolved problems that this host has recorded for a cluster under `topics`."""
+    """Return the unresolved problems that this host has recorded for a cluster, limited to the given alert topics."""
     return [problem for topic in topics for problem in read_alert(alert_file(state, cluster, topic)).present.problems]
 
 
@@ -313,8 +318,10 @@ class Alarm:
         """Send an alert message if one is due, and return whether it was sent. Pass None for `problem_set` to use the
         stored state.
 
-        `is_alone` is false if another cluster with the same receiver has an open alert. `is_silenced` is called only if
-        a silence would change the message. Raises `AlertUnsent` if delivery fails, in which case the next call retries.
+        Pass False for `is_alone` if another cluster has an open alert with the same receiver. The callback
+        `is_silenced` checks whether alerts are silenced, and is called only if a silence would change the message.
+
+        Raises `AlertUnsent` if delivery fails, in which case the next call retries.
         """
         state = self.last if problem_set is None else self.note(problem_set, now, sent_elsewhere)
         topic = _topic_for(state, self._topic)
@@ -361,7 +368,9 @@ class Alarm:
 
 
 def _topic_for(state: LastAlert, topic: Topic) -> Topic:
-    """Return the variant of `topic` whose title matches the current problems without overstating them."""
+    """Return the variant of the alert `topic` whose title best describes the current problems. For example, a suspected
+    data loss is titled as a mass deletion so that the alert does not overstate it.
+    """
     problem_set = state.present
     if problem_set.is_suspicion:
         return _KEYS_GONE
@@ -411,8 +420,10 @@ def _decode_problem(fields: Mapping[str, Any]) -> Problem:
 
 
 def _earlier_problems(stored: Mapping[str, Any]) -> Iterator[Problem]:
-    """Yield the problems from a state file written by 0.7.0 or earlier. Those releases can read only `codes` from the
-    current format, which is enough to resolve an alert.
+    """Yield the problems from a state file written by backstay 0.7.0 or earlier.
+
+    If one of those releases is given a file in the current format, it can read only the `codes` field. That is enough
+    for it to resolve an alert.
     """
     if "details" in stored:
         for fields, details in zip(stored["problems"], stored["details"], strict=True):

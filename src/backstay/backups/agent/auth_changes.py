@@ -28,8 +28,10 @@ NEVER_USED = "off-1"
 
 
 class AuthChange(NamedTuple):
-    """A change to etcd's users or roles. Backups taken at or after `noticed` contain the change. `saved_until` is the
-    last time at which the users and roles in etcd were known to match those in the backups.
+    """A change to etcd's users or roles.
+
+    `noticed` is the time at which the change was detected, so backups taken from then on contain it. `saved_until` is
+    the last time at which etcd's users and roles were known to match the backups.
     """
 
     noticed: datetime
@@ -42,33 +44,36 @@ class AuthChange(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AuthMemory:
-    """What this host knows about etcd's users and roles. `state` is the auth state that etcd reported at the time
-    `checked`. See `AuthChange` for `noticed` and `saved_until`.
+    """What this host knows about etcd's users and roles. `state` is the auth state that etcd reported, and `checked` is
+    the time of that report. `saved_until` is the last time at which the users and roles were known to match the backups
+    (see `AuthChange`).
     """
 
     state: str
     checked: datetime
     noticed: datetime | None = None
-    """When the change was detected, or None if the current auth state has been backed up."""
+    """When a change to etcd's users, roles or passwords was detected, or None if their current state has been backed up."""
     saved_until: datetime | None = None
     claimed: datetime | None = None
-    """When this host last claimed the task of backing up an auth change."""
+    """When this host last claimed responsibility for backing up a change to etcd's users, roles or passwords."""
 
     @property
     def change(self) -> AuthChange | None:
-        """The auth change that is not yet known to be backed up, if any."""
+        """The change to etcd's auth configuration that may not be in a backup yet, or None."""
         return None if self.noticed is None else AuthChange(self.noticed, self.saved_until)
 
     def after_backup(self, newest: datetime | None) -> AuthMemory:
-        """Return a copy with the pending auth change cleared if the backup taken at `newest` contains it."""
+        """Return a copy that no longer lists the pending change to users or roles, if the latest backup contains that
+        change. `newest` is the time of the latest backup.
+        """
         return (
             replace(self, noticed=None, saved_until=None) if self.change and self.change.is_saved_by(newest) else self
         )
 
 
 def observed(before: AuthMemory | None, state: str, now: datetime) -> AuthMemory:
-    """Return the updated `AuthMemory` after etcd reported the auth state `state`. On the first check, any existing
-    users and roles are treated as not backed up.
+    """Update the record of changes to etcd's users and roles with the latest observation (`state`), and return the new
+    record. On the first check, any existing users and roles are treated as not backed up.
     """
     if before is None:
         return AuthMemory(state=state, checked=now, noticed=None if state == NEVER_USED else now)
@@ -79,8 +84,8 @@ def observed(before: AuthMemory | None, state: str, now: datetime) -> AuthMemory
 
 
 def unsaved_change(own: AuthChange | None, entries: Sequence[Entry], newest: datetime | None) -> AuthChange | None:
-    """Return a change to etcd's users or roles that the `newest` backup does not contain. The change may have been
-    detected by this host or logged by another host.
+    """Return a change to etcd's users or roles that has not been backed up yet. `newest` is the time of the newest
+    backup. Both the change detected by this host and those logged by other hosts are considered.
 
     Returns None if there is no such change, or if there is no backup yet.
     """

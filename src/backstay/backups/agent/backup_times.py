@@ -12,7 +12,7 @@ from backstay.durable import LocalDisk
 def backup_times(state: Path, cluster: str) -> tuple[float, ...] | None:
     """Return the start times of the backups known to this host, including those taken by other hosts.
 
-    Returns None if this host is not aware of a change archive, in which case every snapshot is a backup.
+    Return None if this host does not know of a change archive. Every snapshot then counts as a backup.
     """
     reports = read_reports(state, cluster).values()
     if not reports:

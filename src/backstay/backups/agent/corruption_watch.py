@@ -1,6 +1,7 @@
-"""Detect, between backups, that data files have disappeared or that a restore or verification has found corruption.
+"""Watch a repository for corruption between backups: missing data files, or corruption found by a restore or
+verification.
 
-Reading a repository's full state is expensive, so it is read only when the evidence of corruption changes.
+Reading a repository's full state is expensive, so it is read only when these signs of corruption have changed.
 """
 
 import hashlib
@@ -70,7 +71,9 @@ class CorruptionWatch:
     def changed_states(
         self, copies: Sequence[RepositoryCopy], memory: RunMemory, now: datetime, *, at_once: bool
     ) -> dict[str, CopyState]:
-        """Return the state of each repository whose evidence of corruption has changed. Unreadable repositories are skipped."""
+        """Check whether the signs of corruption in each repository have changed, and return the current state of the
+        repositories where they have. Unreadable repositories are skipped.
+        """
         checks = self._load()
         on_host = self._evidence_on_host()
         due = [copy for copy in copies if at_once or self._is_due(copy.name, checks.get(copy.name), on_host, now)]
@@ -99,7 +102,9 @@ class CorruptionWatch:
         return not timedelta(0) <= now - last.time < _PAUSE
 
     def _evidence_on_host(self) -> str:
-        """Return a digest that changes when a command on this host reports corruption or recreates a lost repository."""
+        """Return a digest of this host's corruption reports and known repositories. It changes when a command on this
+        host reports corruption or recreates a lost repository.
+        """
         reports: list[Path] = []
         with suppress(OSError):
             for pattern in (f"*/{DAMAGE_REPORTS}**/*", f"*/copies/*/{DAMAGE_REPORTS}**/*"):
@@ -115,19 +120,20 @@ class CorruptionWatch:
 
 
 def _check(copy: RepositoryCopy, last: _Check, memory: CopyMemory, now: datetime) -> tuple[str, CopyState | None]:
-    """Return a digest of the repository's evidence of corruption, together with the repository's state if the digest
-    has changed.
+    """Check a repository for new evidence of corruption. Return a digest of the evidence and, if the digest has changed
+    since the last check, the repository's current state.
     """
     with (copy.opened_for_changes or copy.opened)() as repository:
         reports = repository.damage_reports.read()
         results = list_after(repository.store, PREFIX, f"{PREFIX}{now - timedelta(days=1):%Y%m%d}")
         state = copy.state_of(repository)
-        state.keep_root_documents(repository)  # These keys are needed to recreate the repository if it is lost.
+        # Keep local copies of these documents, because they are needed to recreate the repository if it is lost.
+        state.keep_root_documents(repository)
         lineage = state.lineage(copy.cluster)
         newest = _newest_backup(repository, lineage) if lineage else None
         missing = [] if newest is None else _missing_files(repository, newest)
-    # Include the last successful backup, because a newer backup (for example from another host) may depend on a file
-    # that was already reported as corrupt.
+    # Include the last successful backup in the digest, so that a new backup triggers another check. A new backup, for
+    # example from another host, may depend on a file that was already reported as corrupt.
     digest = _digest(
         (repository.id, reports, missing, [blob.name for blob in results], memory.last_good if reports else None)
     )
@@ -147,8 +153,10 @@ def _newest_backup(repository: Repository, lineage: str) -> Manifest | None:
 
 
 def _missing_files(repository: Repository, point: Manifest) -> list[str]:
-    """Return the names of a backup's data files that are missing or have the wrong size, and of its lost key slots.
-    Only the `_MOST_FILES` largest essential data files are checked.
+    """Return the names of the files that a backup has lost. These are data files that are missing or have the wrong
+    size, and lost key slots (encrypted copies of the backup's key).
+
+    Of the essential data files, only the largest are checked, up to a limit of `_MOST_FILES`.
     """
 
     def is_stored(run: RunReference) -> bool:
@@ -162,8 +170,8 @@ def _missing_files(repository: Repository, point: Manifest) -> list[str]:
 
 
 def _missing_key_slots(repository: Repository, point: Manifest) -> list[str]:
-    """Return the names of the key slots for each data key whose slots are all missing. A single missing slot is normal
-    after a recipient is removed.
+    """Return the names of the missing key slots (encrypted copies of a data key), but only for data keys that have no
+    slot left. A single missing slot is normal after a recipient is removed.
     """
     directories = {slot.name.rpartition("/")[0] for slot in point.slots}
     empty = {directory for directory in directories if not any(repository.store.list(f"{directory}/"))}
@@ -171,8 +179,11 @@ def _missing_key_slots(repository: Repository, point: Manifest) -> list[str]:
 
 
 def _report_missing_files(repository: Repository, backup: str) -> None:
-    """Record a corruption report for each of the backup's files that `_missing_files` finds. The catalogue is read
-    first because a missing file may have been replaced by a merged file.
+    """Record a corruption report for each file of the backup that is missing or has the wrong size (see
+    `_missing_files`).
+
+    A file may be absent only because it has been merged into another file, so the repository's catalogue is read first
+    to get the current list of files.
     """
     points = [point for point in read_catalogue(repository).points if point.id == backup]
     sizes = {blob.name: blob.size for blob in repository.store.list(RUNS)}

@@ -29,7 +29,9 @@ UNAVAILABILITY = frozenset(
     }
 )
 CONSEQUENCES = frozenset({"archive-behind", "archive-failing", "archive-stopped", "snapshot-stale"})
-"""Problem codes that a silence defers only during an etcd outage, because they can also have other causes."""
+"""Problems that an etcd outage can cause, but that can also have other causes. A silence postpones their alerts only
+while etcd is down.
+"""
 
 
 def is_deferrable(problem: Problem, *, has_outage: bool) -> bool:
@@ -40,11 +42,11 @@ def is_deferrable(problem: Problem, *, has_outage: bool) -> bool:
 def during_silence(
     problem_set: ProblemSet, sent: Collection[str], *, has_outage: bool, repeats: bool
 ) -> ProblemSet | None:
-    """Return the subset of `problem_set` to alert on during a silence, or None if no message should be sent.
+    """Return the problems to alert on while alerts are silenced, or None if no message should be sent.
 
-    A silence does not resolve alerts, so problems that were already `sent` are kept. If all problems can be deferred,
-    their reminders are deferred too, unless `repeats` is true. Set `repeats` for a receiver that resolves alerts when
-    they are not resent.
+    A silence must not resolve alerts, so problems that have already been reported (`sent`) stay in the result. If the
+    silence covers every problem, reminders are deferred too. Some receivers resolve an alert when it is not resent; set
+    `repeats` to keep sending reminders to them.
     """
     deferrable = [problem for problem in problem_set.problems if is_deferrable(problem, has_outage=has_outage)]
     if not deferrable:

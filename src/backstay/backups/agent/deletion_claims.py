@@ -1,5 +1,5 @@
-"""Coordinate hosts through claims in the repository, so that only one host takes an extra backup or sends a deletion
-notice. Storage errors are propagated to the caller.
+"""Ensure that only one host takes an extra backup or sends a deletion notice. Hosts coordinate by writing a claim for
+the task to the repository. Storage errors are propagated to the caller.
 """
 
 from collections.abc import Mapping
@@ -11,9 +11,10 @@ from backstay.repository.notes.turns import TurnNotes
 
 
 def claim_extra_backup(copy: RepositoryCopy, after: datetime, now: datetime, max_wait: timedelta) -> str:
-    """Claim the task of taking the next extra backup after the one taken at `after`.
+    """Try to claim the next extra (unscheduled) backup for this host. `after` is the time of the previous one.
 
-    If another host claimed it less than `max_wait` ago, return that host's name. Otherwise, return an empty string.
+    Return an empty string if this host may take the backup. If another host claimed it less than `max_wait` ago, return
+    that host's name instead.
     """
     with copy.opened() as repository:
         hosts = len(repository.trust.writers)
@@ -28,11 +29,11 @@ def claim_extra_backup(copy: RepositoryCopy, after: datetime, now: datetime, max
 
 
 def claim_notices(copy: RepositoryCopy, noticed: Mapping[int, datetime], now: datetime) -> set[int]:
-    """Claim the deletion notices for namespaces, which are identified by create revision. Returns the revisions that
-    other hosts have already claimed.
+    """Claim the notifications about deleted namespaces, so that only one host sends each of them. Namespaces are
+    identified by their create revision. Return the revisions that other hosts have already claimed.
 
-    The pods of a CronJob share a signing key, so a host recognises its own claim by the microsecond timestamp in
-    `noticed`.
+    A host cannot recognise its own claim by the signature, because the pods of a CronJob share a signing key. It
+    compares the claim's timestamp with the microsecond timestamp in `noticed` instead.
     """
     with copy.opened() as repository:
         key = copy.state_of(repository).signing_key()

@@ -38,8 +38,8 @@ class Stored:
     needs_check: bool = False
     """Whether corruption has been reported at the destination."""
     is_break: bool = False
-    """Whether this backup's revision history does not follow on from the previous backup. `findings` also includes
-    earlier history breaks that are still unresolved.
+    """Whether this backup revealed a history break, meaning that its revision history does not continue from the
+    previous backup. Unlike this field, `findings` also covers earlier breaks that are still unresolved.
     """
     base_reason: str = ""
     manifest: Manifest | None = None
@@ -89,8 +89,8 @@ class Verified:
 class CheckResult:
     """The result of verifying a destination's backups and marking expired ones for deletion.
 
-    `waiting_since` is the last verification time of the least recently verified backup, or its creation time if it has
-    never been verified.
+    `waiting_since` refers to the backup that has gone unverified longest. It is the time when that backup was last
+    verified, or when it was created if it has never been verified.
     """
 
     verified: int = 0
@@ -109,25 +109,27 @@ class CheckResult:
     recalled: int = 0
     """The number of backups that this host had marked for deletion and has now unmarked because the retention policy changed."""
     drilled_elsewhere: Verified | None = None
-    """The last restore test, if it passed using a backup taken by another host."""
+    """The result of the last restore test, if that test passed and used a backup taken by another host."""
     left_to_drill: str = ""
-    """The ID of the new backup if its verification is deferred to the restore test, which reads it anyway. No old
-    backups are marked for deletion until then.
+    """The ID of the new backup, if it has not been verified yet because the restore test is going to read it anyway. No
+    old backups are marked for deletion until that test has run.
     """
 
 
 NO_DRILL = (errors.TargetFull, errors.MemoryExhausted, errors.DrillAborted)
 """Errors that abort a restore test to protect the host's resources. They do not indicate a problem with the backup."""
 NO_DRILL_CODES = frozenset(error.kind.code for error in (*NO_DRILL, errors.Interrupted))
-"""The codes of problems that leave a backup untested. A process killed by the kernel is treated as interrupted."""
+"""The error codes that mean that a backup's restore test was not completed. A process that was killed by the kernel is
+treated as interrupted.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class OwnMaintenance:
-    """The result of the maintenance that an agent performed on one destination. `drilled` is the restore test, if one
-    passed.
+    """The result of the maintenance that a backup host performed on one destination.
 
-    `waiting` lists each backup that is marked for deletion but was not deleted, with the reason.
+    `drilled` is the result of the restore test, and is set only if a test passed. `waiting` lists each backup that is
+    marked for deletion but was not deleted, with the reason.
     """
 
     drilled: Verified | None = None
@@ -138,8 +140,8 @@ class OwnMaintenance:
     waiting: tuple[tuple[str, str], ...] = ()
     delete_failure: errors.BackstayError | None = None
     finished_check: CheckResult | errors.BackstayError | None = None
-    """The complete verification result if part of the verification was deferred to the restore test, or the error from
-    that part.
+    """The final verification result, if part of the verification was postponed until the restore test. If that part
+    failed with an error, this is the error.
     """
 
     @property
@@ -149,7 +151,9 @@ class OwnMaintenance:
 
 
 def with_vanished_finding(check: CheckResult, before: int | None) -> CheckResult:
-    """Return `check` with an added finding if the number of backups has dropped unexpectedly from `before`."""
+    """Add a finding to the result `check` if backups have disappeared unexpectedly since the last run, and return the
+    result. `before` is the number of backups at that run.
+    """
     if (
         check.points is None
         or before is None
@@ -167,9 +171,10 @@ class CopyState:
     """The status of a backup destination. Instances are created only by `copy_state.build_state`, and the fields have
     no defaults so that none can be omitted by mistake.
 
-    `point` and `newest` are the ID (or file name) and time of the newest backup. `verified` is the highest level
-    reached by the most recently verified backup, and `rebuilt` is the last complete rebuild. `failed` is set if a
-    backup's last verification did not reach the requested level.
+    * `point` is the ID or file name of the newest backup, and `newest` is its time.
+    * `verified` is the highest verification level that the most recently verified backup reached.
+    * `rebuilt` is the last verification that rebuilt a complete backup.
+    * `failed` is set if a backup's last verification did not reach the requested level.
     """
 
     point: str
@@ -179,7 +184,7 @@ class CopyState:
     failed: Verified | None
     points: int | None
     disputed: int
-    """The number of backups that are marked for deletion or listed as deleted even though the retention policy keeps them."""
+    """The number of backups that the retention policy says to keep, but that are marked for deletion or listed as deleted."""
     name_conflict: str
     """A description of the two clusters that are backed up to this destination under the same name, or empty if there
     is no conflict.
@@ -199,12 +204,14 @@ class CopyState:
     damaged: tuple[str, ...]
     """The IDs of backups in which corruption was encountered during a read."""
     corrupt: frozenset[str]
-    """The IDs of all backups that are known to be corrupt. These backups are excluded from `point`, `newest` and `archived`."""
+    """The IDs of all backups that are known to be corrupt. These backups are ignored when the `point`, `newest` and
+    `archived` fields are computed.
+    """
     corrupt_times: tuple[datetime, ...]
     """The times of the corrupt backups that are newer than the last intact backup, oldest first."""
     overdue: int
-    """The number of backups that expired days ago but still exist. It is zero if any backup has been deleted since they
-    expired.
+    """The number of backups that expired days ago but have not been deleted. It is reported as zero if any other backup
+    has been deleted since they expired.
     """
     is_encrypted: bool
     key_used: datetime | None
@@ -216,8 +223,8 @@ class CopyState:
     breaks: tuple[Finding, ...]
     """Findings for history breaks (evidence of etcd data loss) that the operator has not yet resolved."""
     gaps: tuple[Finding, ...]
-    """Findings for gaps in data loss detection: backups that were never compared with a later backup, although later
-    backups exist.
+    """Findings for backups that were never compared with a later backup, although later backups exist. Data loss after
+    such a backup may have gone undetected.
     """
     future: tuple[tuple[str, datetime], ...]
     """The name and time of the last backups, if their timestamps are in the future. These backups are excluded from
@@ -230,7 +237,9 @@ class CopyState:
     recent: tuple[Entry, ...]
     """Recent audit log entries from other hosts, oldest first."""
     last_written: str
-    """The most recently written backup. It differs from `point` if its data is stale."""
+    """The most recently written backup. This is the same backup as `point`, unless its data is stale (possibly older
+    than its timestamp suggests).
+    """
     assessment: Assessment
     """The assessment of the most recently written backup (`last_written`)."""
 
@@ -260,7 +269,7 @@ class OpenCopy[Source](Protocol):
         ...
 
     def check_and_mark(self, now: datetime, last: datetime | None) -> CheckResult:
-        """Verify backups to the highest level possible on this host, and mark expired backups for deletion.
+        """Verify the backups as thoroughly as this host can, and mark expired backups for deletion.
 
         `last` is the time of the previous call.
         """
@@ -293,7 +302,8 @@ class OpenMaintainableCopy(Protocol):
     """An open destination that supports maintenance."""
 
     def maintain(self, now: datetime, *, rebuild: bool, within: timedelta) -> MaintenanceResult:
-        """Verify backups so that no verification is older than `within`, merge data files and delete expired backups.
+        """Verify backups, merge data files and delete expired backups. Afterwards, no backup's last verification is
+        older than `within`.
 
         If `rebuild` is true, also rebuild the newest backup.
         """

@@ -12,12 +12,14 @@ from backstay.backups.agent.objectives import Promised
 from backstay.policy.schedule import NextRun, Why, exposure, next_run
 
 OWN_REASONS = frozenset((Why.REQUESTED, Why.HISTORY, Why.KEYS, Why.AUTH, Why.ALERT))
-"""The reasons for a backup that this host cannot leave to another host. The other host's backup would not include this
-host's files or the result of its revision history check.
+"""The reasons for a backup that require this host to take it. A backup by another host would not include this host's
+files or the result of this host's revision history check.
 """
 
 _JOINS_EARLY = 10
-"""A destination that is due within a tenth of its interval is backed up early, together with the others."""
+"""The divisor that determines how early a backup may be taken. If a destination will be due within a tenth of its
+backup interval, it is backed up together with the destinations that are due now.
+"""
 _LONGER_WHILE_FRESH = 5
 """The factor that is applied to the retry delay while another destination has a recent backup. A retry is less urgent
 in that case.
@@ -61,8 +63,9 @@ def due_backups(
 
 
 def working_copies(copies: Mapping[str, CopyMemory]) -> list[str]:
-    """Return the destinations whose last backup did not fail. Failing destinations keep their retry delay, because a
-    trigger stays active until a backup succeeds.
+    """Return the destinations whose last backup did not fail. Only these are backed up early when an event triggers a
+    backup. The trigger stays active until a backup succeeds, so it would otherwise bypass the retry delay of a failing
+    destination.
     """
     return [name for name, copy in copies.items() if not copy.failures]
 
@@ -100,11 +103,12 @@ def plans_of(promised: Promised, copies: Mapping[str, CopyMemory], now: datetime
 def _earliest_retry(
     promised: Promised, name: str, copy: CopyMemory, now: datetime, *, is_fresh: bool
 ) -> datetime | None:
-    """Return the earliest time for a retry, or None if the failures did not waste a snapshot. The backoff prevents a
-    persistent fault from putting a constant load on etcd.
+    """Return the earliest time at which a failed backup may be retried. The backoff prevents a persistent fault from
+    putting a constant load on etcd. Return None if the failed attempts did not read a snapshot from etcd, in which case
+    no backoff is needed.
 
     The delay is proportional to how long the fault has lasted, so it grows regardless of the timer frequency or the
-    duration of an attempt. It is capped at the next regular backup, which reads the cluster anyway.
+    duration of an attempt. A retry is never delayed beyond the next regular backup, which reads the cluster anyway.
     """
     last = max(copy.until(now).runs, key=lambda run: run.started, default=None)
     if copy.wasted_since is None or last is None:
@@ -124,7 +128,7 @@ def _due_by_time(promised: Promised, plans: Mapping[str, NextRun], now: datetime
 
 
 def _is_mere_retry(promised: Promised, plans: Mapping[str, NextRun], due: Mapping[str, Why], now: datetime) -> bool:
-    """Check whether only retries are due and no other destination will be due soon."""
+    """Check whether the only backups due are retries of failed ones, and no other destination will need a backup soon."""
     is_other_near = _until_others(promised, plans, due, now) < promised.interval / _JOINS_EARLY
     return set(due.values()) == {Why.RETRY} and not is_other_near
 
@@ -134,7 +138,9 @@ def _until_others(promised: Promised, plans: Mapping[str, NextRun], due: Collect
 
 
 def _joins(promised: Promised, name: str, until_due: timedelta) -> bool:
-    """Check whether a destination that is due in `until_due` should be backed up early, as part of the current run."""
+    """Check whether the current run should also back up to a destination that is not due yet. `until_due` is the time
+    remaining until it is due.
+    """
     if promised.schedule is not None:
         return False
     interval = promised.interval_of(name)

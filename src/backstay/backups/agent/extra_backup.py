@@ -47,12 +47,13 @@ type _OpenSource = Callable[[], AbstractContextManager[ReadCluster]]
 _log = logging.getLogger(__name__)
 
 _MAX_WAIT = timedelta(seconds=100)
-"""How long to wait for another host or for the change archive. Checks run every two minutes, so etcd has not yet
-compacted the revision history when the wait ends.
+"""How long to wait for another host or the change archive to save the data. Checks run every two minutes, so the wait
+ends before etcd compacts the revision history.
 """
 _SAME_RUN_WINDOW = timedelta(seconds=10)
-"""If another host's backup started within this time after this host's check, both are assumed to have seen the same
-revision history. This is common because the timers of all hosts fire at the same time.
+"""The tolerance for treating another host's backup as simultaneous with this host's check. If the backup started within
+this time after the check, both are assumed to have seen the same revision history. This is common because the timers of
+all hosts fire at the same time.
 """
 _MOST_ATTEMPTS = 3
 
@@ -60,10 +61,11 @@ _MOST_ATTEMPTS = 3
 def unsaved_deletions(
     watch: DeletionWatch, copies: Iterable[RepositoryCopy | PlainCopy], now: datetime
 ) -> list[Deletion]:
-    """Return the deletions that need an extra backup, based on this host's state.
+    """Return the deletions that need an extra (unscheduled) backup, based on this host's local state.
 
-    If there are only plain-file destinations, deletions of objects less than a day old are skipped, because full
-    snapshots triggered by a CI pipeline would use up the space for scheduled backups.
+    If all destinations store plain files, every extra backup is a full snapshot. A CI pipeline that deletes short-lived
+    objects could then use up the space for scheduled backups. In that case, deletions of objects less than a day old
+    are skipped.
     """
     log = watch.log
     made = list(map(as_time, log.extra_backups))
@@ -74,10 +76,11 @@ def unsaved_deletions(
 
 
 def archiving_copies(promised: Promised, copies: Sequence[RepositoryCopy]) -> Sequence[RepositoryCopy]:
-    """Return the repositories whose change archive makes an extra backup unnecessary.
+    """Return the repositories that do not need an extra backup after a deletion, because their change archive preserves
+    the data.
 
-    Timer-based archiving is on by default, so enabling it must not shorten retention. Such an archive therefore
-    qualifies only if it keeps data at least as long as an extra backup is kept.
+    An archive that is written by the timer qualifies only if it keeps data at least as long as an extra backup would.
+    This kind of archiving is on by default, so it must not cause the data to be deleted sooner.
     """
     if promised.changes_kept is None:
         return copies if promised.has_archive else ()
@@ -98,11 +101,15 @@ class ExtraBackups:
     clock: Clock
     workers: Workers
     is_archiving: bool
-    """Whether any host is expected to be archiving changes, in which case it is worth waiting one run for the archive."""
+    """Whether any host is expected to be archiving changes. If so, the deleted data may soon reach the archive, so it
+    is worth postponing the extra backup by one run.
+    """
 
     def find_in_archive(self) -> None:
-        """Record which deletions are already covered by the change archive. Call this before a scheduled backup, which
-        discards the previous day's encryption keys.
+        """Record the deletions for which the change archive already has the deleted data.
+
+        Call this before a scheduled backup. That backup discards the previous day's encryption keys, which are needed
+        to read that day's archive.
         """
         now = self.clock.now()
         sought = [one for one in self._waiting if one.saved is None]
@@ -118,8 +125,10 @@ class ExtraBackups:
                 self._note_saved((one for one in sought if archived.has_change_after(one.revision or 0)), saved)
 
     def note_scheduled(self, outcomes: Iterable[CopyOutcome]) -> None:
-        """Mark mass deletions as handled by a scheduled backup. A mass deletion needs a backup so that the remaining
-        keys are counted, and a scheduled backup taken after its detection has already counted them.
+        """Record that a scheduled backup has made an extra backup unnecessary for the pending mass deletions.
+
+        After a mass deletion, a backup is needed to count the remaining keys. A scheduled backup that was taken after
+        the deletion was detected has already counted them.
         """
         massive = [one for one in self._waiting if one.massive_at and (one.saved or one.key == MANY_KEYS)]
         for copy in outcomes:
@@ -132,8 +141,8 @@ class ExtraBackups:
             self.watch.update([replace(one, needs_backup=False) for one in self.watch.present(massive)])
 
     def save(self) -> tuple[CopyOutcome, ...]:
-        """Preserve the data from before the deletions in `watch` and record where it is stored. Returns the backup
-        results if a backup was attempted.
+        """Preserve the data that existed before the deletions tracked in `watch`, and record where that data is stored.
+        If this involves attempting a backup, return the result for each destination.
         """
         self._give_up(deletion for deletion in self._waiting if not deletion.was_backed_up and not self.is_archiving)
         if not self._waiting or self._is_left_to_archive():
@@ -148,8 +157,11 @@ class ExtraBackups:
         return tuple(_outcome_of(name, result) for name, result in results.items())
 
     def claim_notices(self, deletions: Sequence[Deletion]) -> list[Deletion]:
-        """Claim and return the deletions for which this host must send a notice. If a claim cannot be checked, the
-        notice is sent anyway, because a duplicate is better than a missed notice.
+        """Return the deletions for which this host must send a notice.
+
+        To avoid duplicates, the host claims each notice in the repositories and skips those that another host has
+        already claimed. If the claims cannot be checked, the notice is sent anyway, because a duplicate is better than
+        a missed notice.
         """
         noticed = {deletion.create_revision: as_time(deletion.noticed) for deletion in deletions}
         for copy in self._repositories:
@@ -167,18 +179,24 @@ class ExtraBackups:
         return [copy for copy in self.copies.values() if isinstance(copy, RepositoryCopy)]
 
     def _give_up(self, deletions: Iterable[Deletion]) -> None:
-        """Stop waiting for a backup of `deletions`, unless an extra backup is due anyway and would cover them."""
+        """Stop trying to back up the data from before `deletions`. Do nothing if an extra (unscheduled) backup is due
+        anyway, because that backup will save this data too.
+        """
         if not unsaved_deletions(self.watch, self.copies.values(), self.clock.now()):
             self.watch.update([replace(deletion, needs_backup=False) for deletion in deletions])
 
     def _is_left_to_archive(self) -> bool:
-        """Check whether the extra backup can wait until the next run has checked the change archive again."""
+        """Check whether the unscheduled backup that follows a deletion can be postponed, because the next run may find
+        that the change archive has already saved the deleted data.
+        """
         now = self.clock.now()
         is_early = (one.saved is None and abs(now - as_time(one.noticed)) < _MAX_WAIT for one in self._waiting)
         return self.is_archiving and all(is_early)
 
     def _ask_copies(self) -> Mapping[str, list[ExtraBackup] | errors.BackstayError]:
-        """Return each destination's extra backups from the last 24 hours, and record which deletions they cover."""
+        """Return the extra (unscheduled) backups that each destination received in the last 24 hours. Also record the
+        pending deletions whose data these backups have already saved.
+        """
         assert self.watch.inventory is not None
         since = max(self.clock.now() - DAY, as_time(int(self.watch.inventory.since)))
         answers = self._in_each(self.copies, lambda opened: opened.extra_backups(since), self.promised.reach)
@@ -236,8 +254,8 @@ class ExtraBackups:
         return results
 
     def _count(self, backup: datetime) -> None:
-        """Record an extra backup's time. It is truncated to whole seconds, as in plain-file names, so that a backup
-        stored at several destinations counts once.
+        """Record the time of an extra backup. The time is truncated to whole seconds to match the file names of plain
+        backups. This way, a backup that is stored at several destinations is counted only once.
         """
         times = of_last_day(
             [*map(as_time, self.watch.log.extra_backups), backup.replace(microsecond=0)], self.clock.now()
@@ -245,8 +263,10 @@ class ExtraBackups:
         self.watch.log = replace(self.watch.log, extra_backups=tuple(time.timestamp() for time in times))
 
     def _note_saved(self, deletions: Iterable[Deletion], saved: SavedState, time: datetime | None = None) -> None:
-        """Record that `saved` holds the data from before `deletions`. `time` is when the backup was taken. If another
-        host took the backup, that may be before this host detected the deletions.
+        """Record where the data from before `deletions` has been backed up.
+
+        `saved` is the location, and `time` is when the backup was taken. A backup taken by another host may be older
+        than this host's detection of the deletions.
         """
         self.watch.update([_with_state(deletion, saved, time) for deletion in self.watch.present(deletions)])
 
@@ -269,7 +289,7 @@ class ExtraBackups:
         return {name: results[name] for name in jobs}
 
     def _ask_repository[Result](self, copy: RepositoryCopy, ask: Callable[[RepositoryCopy], Result]) -> Result | None:
-        """Call `ask` on a repository and return the result, or None if the call fails or times out."""
+        """Call the function `ask` with a repository. Return its result, or None if it fails or times out."""
         answer = self.workers.work({copy.name: partial(ask, copy)}, self.promised.reach.total_seconds())[copy.name]
         if isinstance(answer, errors.BackstayError):
             _log.info("%s did not respond: %s", copy.name, describe_failure(answer))
@@ -288,8 +308,9 @@ def _with_state(deletion: Deletion, saved: SavedState, time: datetime | None) ->
 def _has_state(deletion: Deletion, backup: ExtraBackup) -> bool:
     """Check whether `backup` contains the data from before `deletion`.
 
-    A backup's revision range is not readable without a key, so this relies on the fact that any later backup contains
-    that data until etcd compacts it.
+    The range of revisions in a backup cannot be read without a key, so the answer is inferred. etcd keeps deleted data
+    in its history until it is compacted, so any backup taken between the deletion and that compaction contains the
+    data.
     """
     if deletion.revision is None or backup.revision < (
         deletion.restored or deletion.massive_at or deletion.revision + 1
@@ -306,11 +327,11 @@ def _outcome_of(name: str, result: object) -> CopyOutcome:
 
 
 def find_archived(copy: RepositoryCopy, revisions: Collection[int], now: datetime) -> list[ArchivedRange]:
-    """Return the archived revision ranges that contain the change following one of `revisions`. Storage errors are
-    propagated.
+    """Find where the change archive has the first change after each of `revisions`, and return those archived revision
+    ranges. Storage errors are propagated.
 
-    Only the host that stored an archive batch can decrypt its revision numbers, so that host publishes them to the
-    other hosts in a claim.
+    The revision numbers in an archive batch are encrypted, and only the host that stored the batch can decrypt them.
+    That host therefore publishes them for the other hosts in a signed note (a claim).
     """
     with copy.opened() as repository:
         repository.documents = copy.documents

@@ -1,7 +1,8 @@
-"""Find RPO violations and periods with no data in the audit log. This module performs no I/O.
+"""Search the audit log for RPO violations and for periods that the log does not cover. This module performs no I/O.
 
-Each backup entry includes the time of the previous backup. If the previous backup has no entry, either an older release
-took it or a log file was lost. The period before it is then reported as unknown rather than as a gap.
+The log entry for a backup includes the time of the previous backup. That backup may have no entry, because an older
+version of backstay took it or a log file was lost. The period before that backup is then reported as unknown instead of
+as a gap in the backups.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -21,7 +22,9 @@ _ROUNDING = timedelta(seconds=1)
 
 
 class Span(NamedTuple):
-    """A period without a backup that exceeds the RPO or, if `is_unknown` is set, a period that the audit log does not cover."""
+    """A gap between backups that is longer than the RPO. If `is_unknown` is set, this is instead a period for which the
+    audit log has no information.
+    """
 
     begin: datetime
     end: datetime
@@ -40,7 +43,9 @@ class Promises:
 
     @classmethod
     def of(cls, entries: Iterable[Entry], present: tuple[datetime, Promise] | None = None) -> Promises:
-        """Build the history of objectives from the sorted `entries`, falling back to `present` if they contain none."""
+        """Build the history of the cluster's backup objectives, such as its RPO, from the sorted audit log `entries`.
+        If the entries do not record any objectives, use the current ones in `present`.
+        """
         changes: list[tuple[datetime, Promise | None]] = []
         for entry in entries:
             is_promise = entry.promise is not None or entry.result == RETIRED
@@ -98,13 +103,17 @@ def find_spans(
 def spans_until(
     spans: Iterable[Span], rpos: Sequence[tuple[datetime, timedelta | None]], until: datetime
 ) -> list[Span]:
-    """Truncate `spans` at `until`. A gap is kept only if the RPO had already been exceeded by then."""
+    """Cut off the periods in `spans` at the time `until`. A gap between backups is dropped unless it had already
+    exceeded the RPO by that time.
+    """
     parts = (span._replace(end=min(span.end, until)) for span in spans if span.begin < until)
     return [span for span in parts if span.is_unknown or is_too_long(span.begin, span.end, rpos)]
 
 
 def is_too_long(before: datetime, after: datetime, rpos: Sequence[tuple[datetime, timedelta | None]]) -> bool:
-    """Check whether the backup taken at `before` became older than the applicable RPO at any time up to `after`."""
+    """Check whether the RPO was exceeded at any time between the backup taken at `before` and the time `after`. The RPO
+    may have changed during this period, so the one in effect at each time is used.
+    """
     ends = [*(min(since, after) for since, _ in rpos[1:]), after]
     return any(
         rpo is not None and (not number or since < after) and end - before > rpo
@@ -117,8 +126,8 @@ def deadline_after_change(
 ) -> datetime | None:
     """Return the deadline for the next backup if the RPO was recently shortened, or None otherwise.
 
-    The new `rpo` applies from its first status entry in the sorted `entries` or, if there is none, from `configured`,
-    the time at which backstay.toml was changed.
+    The new `rpo` takes effect at the first status entry that records it. `entries` must be sorted. If no entry records
+    the new RPO yet, it takes effect at `configured`, the time at which backstay.toml was changed.
     """
     if rpo is None or newest is None:
         return None

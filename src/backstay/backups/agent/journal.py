@@ -41,10 +41,11 @@ _UNREADABLE = (OSError, ValueError, TypeError, KeyError, AttributeError, Recursi
 
 @dataclass(frozen=True, slots=True)
 class CopyMemory:
-    """The run journal's state for one destination.
+    """What the journal of scheduled runs records about one backup destination.
 
-    `problem` is the code of the last failure, or empty after a success. `checked` is when backups were last verified.
-    `seen` is the latest backup time observed, even if it was in the future. See `CheckResult` for the other fields.
+    `problem` is the error code of the last failure, or empty after a success. `checked` is when backups were last
+    verified. `seen` is the latest backup timestamp found there, even if that timestamp was in the future. See
+    `CheckResult` for the other fields.
     """
 
     runs: tuple[Run, ...] = ()
@@ -63,8 +64,9 @@ class CopyMemory:
     has_failed_drill: bool = False
     """Whether the last restore test on this host failed."""
     wasted_since: datetime | None = None
-    """The time since which every backup attempt has either been killed or failed after reading the cluster. An
-    unreachable destination does not count because no snapshot is taken.
+    """The start of the current series of wasted backup attempts. An attempt is wasted if it is killed, or if it fails
+    after reading the cluster. Attempts with an unreachable destination do not count, because they do not take a
+    snapshot.
     """
 
     @property
@@ -93,11 +95,12 @@ class CopyMemory:
         )
 
     def without_corrupt(self, last_good: datetime | None, corrupt: Sequence[datetime]) -> CopyMemory:
-        """Return the state after discovering that the backups taken at the `corrupt` times, which follow `last_good`,
-        are corrupt. Their runs are replaced with a single failed run so that a retry becomes due.
+        """Return a copy of this state that records some backups as corrupt. `corrupt` contains the times of these
+        backups, which all follow the last good one (`last_good`).
 
-        One corrupt file can affect many incremental backups, so the backoff increases only if the replacement backup is
-        also corrupt.
+        The runs that took them are replaced with a single failed run, so that a retry becomes due. They count as one
+        failure because one corrupt file can affect many incremental backups. The retry backoff increases only if the
+        replacement backup is also corrupt.
         """
         if not corrupt:
             return self
@@ -115,8 +118,10 @@ class CopyMemory:
         return replace(memory, problem=self.problem or CORRUPT, wasted_since=wasted_since)
 
     def _runs_without(self, dropped: Sequence[Run], last_good: datetime | None) -> list[Run]:
-        """Return the runs that are not in `dropped`, adding a run for `last_good` if necessary. If several runs are
-        dropped, the runs that were previously marked as corrupt are omitted too.
+        """Return the recorded runs without the ones in `dropped`. If several runs are dropped, also omit the runs that
+        were previously marked as corrupt.
+
+        If no remaining run succeeded at or after the time `last_good`, add a successful run at that time.
         """
         runs = [run for run in self.runs if run not in dropped and (len(dropped) <= 1 or run.problem != CORRUPT)]
         if last_good is not None and not any(run.good and run.started >= last_good for run in runs):
@@ -144,11 +149,12 @@ class CopyMemory:
         return replace(self, runs=(*good, *failed), problem=problem, seen=seen, wasted_since=wasted_since)
 
     def after_killed_run(self, began: datetime, problem: str) -> CopyMemory:
-        """Return the state with a killed run recorded. The first killed run does not trigger a backoff because the host
-        may just have rebooted.
+        """Return the state updated to record a run that was killed. Later runs are not delayed (backed off) after the
+        first killed run, because the host may simply have rebooted.
         """
         if began == self.wasted_since or any(run.started >= began for run in self.runs):
-            return self  # The run saved its result, or has already been recorded.
+            # Nothing to record: either the run saved its own result, or it has already been recorded as killed.
+            return self
         if self.wasted_since is None:
             return replace(self, wasted_since=began)
         return self.after(Run(began, began, good=False), problem, is_wasted=True)
@@ -166,13 +172,15 @@ class RunMemory:
     manifest_missed: datetime | None = None
     """When a scheduled run first noticed that a static pod manifest was missing."""
     maintainer_wasted_since: datetime | None = None
-    """The time since which every maintenance run has either been killed or had an unsuccessful restore test."""
+    """The start of the current series of failed maintenance runs. A run counts as failed if it was killed or its
+    restore test was unsuccessful.
+    """
     maintainer_began: datetime | None = None
     """The start time of the last maintenance run."""
     unfinished_drill: datetime | None = None
     """The start time of a restore test that the agent began but did not finish."""
     last_retest: datetime | None = None
-    """When a backup was last taken solely to resolve an alert."""
+    """The last time at which a backup was taken only in order to resolve an alert."""
 
     @property
     def newest_backup(self) -> datetime | None:
@@ -196,8 +204,10 @@ class RunMemory:
         return replace(self, copies=copies)
 
     def merged_into(self, before: RunMemory, now: RunMemory) -> RunMemory:
-        """Perform a three-way merge: apply the changes from `before` to `self` onto `now`, which another process has
-        saved in the meantime.
+        """Merge this process's changes into the state that another process has saved in the meantime.
+
+        This is a three-way merge: `before` is the state that this process started from, `self` is its modified state,
+        and `now` is the state that is currently saved.
         """
         copies = {name: _merge_copy(copy, before.of(name), now.of(name)) for name, copy in self.copies.items()}
         return replace(_merge_fields(self, before, now), copies={**now.copies, **copies})
@@ -209,7 +219,9 @@ def _merge_copy(copy: CopyMemory, before: CopyMemory, now: CopyMemory) -> CopyMe
 
 
 def _merge_fields[Memory: ("CopyMemory", "RunMemory")](new: Memory, before: Memory, now: Memory) -> Memory:
-    """Return a copy of `now` with the fields that changed between `before` and `new` taken from `new`."""
+    """Perform a three-way merge: find the fields that changed from `before` to `new`, and apply those changes to a copy
+    of `now`.
+    """
     names = (attribute.name for attribute in fields(new))
     return replace(now, **{name: getattr(new, name) for name in names if getattr(new, name) != getattr(before, name)})
 
@@ -306,7 +318,9 @@ class RunJournal:
             self._paths.request.unlink()
 
     def clear_attempted_request(self, role: str) -> None:
-        """Clear the backup request if an unfinished attempt started after the request was made."""
+        """Clear the pending request for a backup if it has already been attempted, meaning that an unfinished attempt
+        started after the request was made.
+        """
         with contextlib.suppress(OSError):
             if self._paths.request.stat().st_mtime <= self._paths.attempt(role).stat().st_mtime:
                 self.clear_request()
@@ -338,9 +352,10 @@ class RunJournal:
         return RunMemory().at(self._places)
 
     def save(self, memory: RunMemory, before: RunMemory | None = None) -> RunMemory:
-        """Save `memory`, which was derived from `before`, preserving any changes that another process has saved since.
+        """Save the run state `memory`, and return the state that was saved. Write errors are propagated.
 
-        Returns the saved state. Write errors are propagated.
+        `before` is the earlier state from which `memory` was derived. If it is given, any changes that another process
+        has saved since then are preserved.
         """
         with translated(self._directory):
             self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)

@@ -48,7 +48,9 @@ class KeyFile:
 def review(
     known: Iterable[KeyFile], present: Collection[str], now: datetime, *, has_tested_copy: bool
 ) -> list[KeyFile]:
-    """Return the key files that must still be tracked, given the paths that currently exist. This function performs no I/O."""
+    """Update the list of tracked private key files, given the paths that exist now (`present`). A deleted file stays in
+    the list while a warning about it is unresolved. This function performs no I/O.
+    """
     by_path = {file.path: file for file in known}
     for path in present:
         by_path.setdefault(path, KeyFile(path=path, due=now + GRACE_PERIOD))
@@ -92,8 +94,10 @@ class KeyCustody:
     def remember_new(
         self, paths: Iterable[Path], recipients: Iterable[str], now: datetime, *, is_replacement: bool = False
     ) -> None:
-        """Start tracking new key files. Replacement keys have no grace period because copies of the old keys can no
-        longer decrypt the backups.
+        """Start tracking new private key files.
+
+        New keys normally get a grace period before they are reported. Keys that replace older ones do not, because any
+        saved copies of the old keys can no longer decrypt the backups.
         """
         due = now if is_replacement else now + GRACE_PERIOD
         ids = tuple(sorted(set(recipients)))
@@ -114,7 +118,9 @@ class KeyCustody:
                     self._path_of(file).unlink()
 
     def summary(self, now: datetime) -> object:
-        """Return a value that changes whenever the tracked key state could affect a cluster's status."""
+        """Return a summary of the tracked private keys for detecting changes. It changes whenever their state changes
+        in a way that could affect a cluster's status.
+        """
         return [(file.path, file.is_reported, now >= file.due) for file in self.files()], sorted(self.tested())
 
     def _names(self, prefix: str) -> list[str]:

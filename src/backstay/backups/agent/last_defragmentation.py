@@ -23,7 +23,9 @@ class LastDefragmentation(NamedTuple):
 
     start: datetime | None = None
     is_unfinished: bool = False
-    """Whether this host claimed the round but has not finished it. The next run uses this to report a round that was killed."""
+    """Whether this host has claimed the defragmentation round but has not finished it. If the process is killed during
+    the round, this flag lets the next run report the interruption.
+    """
     summary: str = ""
 
 
@@ -50,8 +52,8 @@ def read_last_defragmentation(state: Path, cluster: str) -> LastDefragmentation:
 
 
 def store_last_defragmentation(state: Path, cluster: str, last: LastDefragmentation) -> None:
-    """Save the defragmentation state. Write errors are ignored because the claim stored in etcd still prevents a
-    duplicate round.
+    """Save the state of the last defragmentation. Write errors are ignored because each round is also claimed in etcd,
+    which is enough to prevent it from running twice.
     """
     fields = last._asdict() | {"start": last.start and last.start.isoformat()}
     with contextlib.suppress(errors.BackstayError):

@@ -65,10 +65,11 @@ def entry_of(status: ClusterStatus, promise: Promise, *, is_outage: bool = False
 
 
 def is_news(entry: Entry, recorded: Entry) -> bool:
-    """Check whether `entry` should be written to the audit log, given that `recorded` was the last entry written.
+    """Check whether the status `entry` should be written to the audit log. `recorded` is the last entry that was
+    written.
 
-    An entry is written when the status has changed, and otherwise once a day. During an outage, or while a problem has
-    a recorded cause, entries are written more often so that other hosts do not treat the last one as expired.
+    An entry is written when the status has changed, and otherwise once a day. Entries are written more often during an
+    outage, or while a problem has a recorded cause. Otherwise, other hosts would treat the last entry as expired.
     """
     assert entry.promise is not None
     if (entry.promise, set(entry.troubles), entry.outage) != (

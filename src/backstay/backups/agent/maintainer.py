@@ -127,11 +127,11 @@ def _maintain_copy(
 
 
 def pause_end(memory: RunMemory, now: datetime) -> datetime | None:
-    """Return the end of the maintenance backoff, or None if maintenance may run now. The backoff prevents a persistent
-    fault from causing constant load.
+    """Return the time until which maintenance is paused after a fault, or None if it may run now. This backoff prevents
+    a persistent fault from causing constant load.
 
-    The delay equals the time for which the fault has lasted, up to one day. Short delays are ignored so that an
-    operator who reruns the command a few times does not have to wait.
+    The pause is as long as the fault has lasted so far, up to one day. Short pauses are skipped, so that an operator
+    who reruns the command a few times does not have to wait.
     """
     began = memory.maintainer_began
     if memory.maintainer_wasted_since is None or began is None:

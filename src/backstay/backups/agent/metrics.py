@@ -268,8 +268,10 @@ def etcd_samples(cluster: str, health: EtcdHealth | None) -> Iterator[Sample]:
 
 
 def silence_samples(cluster: str, silence: Silence | None) -> list[Sample]:
-    """Return the samples for the last silence. They are exported even after it ends, so that they override stale
-    samples from a host that is still offline.
+    """Return the metric samples for the most recent alert silence.
+
+    They are still exported after the silence has ended. A host that is offline may have left outdated samples, and
+    these must override them.
     """
     if silence is None:
         return []

@@ -16,7 +16,7 @@ CHECK_EVERY = timedelta(hours=6)
 CATCH_UP = timedelta(hours=1)
 REBUILD_EVERY = timedelta(hours=24)
 OVERDUE_AFTER = 3
-"""The multiple of `rebuild_every` after which restore tests and deletions are considered overdue."""
+"""Restore tests and the deletion of expired backups are considered overdue after this many `rebuild_every` intervals."""
 VERIFIED_WITHIN = timedelta(days=30)
 MAX_WAIT = timedelta(hours=1)
 MIN_WAIT = timedelta(seconds=10)
@@ -57,16 +57,16 @@ class Promised:
     has_archive: bool = False
     """Whether changes are also archived to the repositories continuously, within seconds."""
     is_own_tier: bool = False
-    """Whether the tier is defined in backstay.toml rather than built in. The RTO of a custom tier must be measured from
-    the first day.
+    """Whether the tier (backup policy) is defined in backstay.toml rather than built in. For such a tier, it counts as
+    a problem from the first day if no restore test has measured the RTO.
     """
     schedule: CronSchedule | None = None
     """The cron schedule for backups, if any. When it is set, `every` is the shortest interval between scheduled times."""
     maintains: bool = False
     """Whether the agent also runs restore tests and deletes expired backups."""
     changes_kept: timedelta | None = None
-    """How long the changes archived by scheduled runs are retained, or None if scheduled runs do not archive changes.
-    Unlike `has_archive`, this archiving is best-effort.
+    """The retention period for changes that scheduled runs archive, or None if they do not archive changes. This
+    archiving is best-effort, unlike the continuous archiving that `has_archive` indicates.
     """
 
     def scheduled(self, copy: str, last: datetime) -> datetime:
@@ -134,8 +134,10 @@ def promised(
     *,
     maintains: bool = False,
 ) -> Promised:
-    """Build the objectives for `tier`. For a demo, the intervals are divided by `times`, but retention is not scaled.
-    See `Promised` for `paces`.
+    """Build the backup objectives, such as the RPO and RTO, for `tier`.
+
+    To speed up a demo, the intervals are divided by `times`, but the retention period is not. `paces` contains the
+    intervals of destinations that are backed up less often than the tier requires.
     """
     return Promised(
         cluster=cluster,

@@ -19,8 +19,8 @@ during an upgrade, completes before the third run.
 def count_run(state: Path, cluster: str, *, is_outage: bool) -> int:
     """Update and return the number of consecutive runs that detected an etcd outage.
 
-    A reboot resets the count, because the runs at shutdown and at startup occur within seconds of each other and both
-    find etcd down.
+    A reboot resets the count. Otherwise, one reboot would count twice, because the runs at shutdown and at startup
+    occur within seconds of each other and both find etcd down.
     """
     file = StateDirectory(state).cluster(cluster).outage
     if not is_outage:

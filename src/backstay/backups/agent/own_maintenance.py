@@ -25,14 +25,16 @@ from backstay.runtime.clock import Clock
 from backstay.runtime.workers import outcome as result_of
 
 _EARLY = 5 / 6
-"""The fraction of `rebuild_every` (normally a day) after which a restore test is due again. A test is also due on each
-new UTC date, but that rule alone is not enough because two nightly backups can fall on the same date.
+"""The fraction of `rebuild_every` (normally a day) after which the next restore test is due.
+
+A test is also due whenever the UTC date changes. That rule alone could skip a night, because two consecutive nightly
+backups can fall on the same date.
 """
 
 
 def is_due(outcome: CopyOutcome) -> bool:
-    """Check whether a destination should be maintained after `outcome`, which is the case if its backups were verified
-    or its storage is full.
+    """Check whether maintenance is due at a destination, given the `outcome` of a backup run. It is due if the run
+    verified the destination's backups or found its storage full.
     """
     return outcome.check is not None or isinstance(outcome.failure, errors.StorageFull)
 
@@ -47,11 +49,11 @@ def expecting_drills(
 
 
 def maintain_without_drills(copies: Sequence[RepositoryCopy], report: AgentReport, clock: Clock) -> AgentReport:
-    """Finish verification and delete expired backups without running restore tests. Returns `report` with the results,
-    which `maintain_own` later extends.
+    """Finish verification and delete expired backups, but skip the restore tests. Return `report` with the results
+    added; `maintain_own` adds its own results later.
 
-    This runs first if the previous run was killed during a restore test. Otherwise, a host with too few resources for
-    the test would never delete any backups.
+    If the previous run was killed during a restore test, this function is called before the test is attempted again.
+    Otherwise, a host with too few resources for the test would be killed every time and would never delete any backups.
     """
     outcomes = {outcome.name: outcome for outcome in report.outcomes}
     for copy in copies:

@@ -87,9 +87,9 @@ class OpenPlainCopy:
     def newest(self, now: datetime) -> datetime | None:
         """Return the time of the cluster's newest backup.
 
-        Backups that may belong to another cluster are ignored, because they could otherwise prevent this cluster from
-        being backed up. Returns None while a history break is unresolved, since the newest backup may belong to a
-        different revision history.
+        Backups that may belong to another cluster are ignored. Otherwise, they could make this cluster appear up to
+        date and prevent it from being backed up. While a possible data loss (history break) is unresolved, the result
+        is None, because the newest backup may belong to a different revision history.
         """
         if warnings_among(self.breaks()):
             return None
@@ -174,8 +174,10 @@ class OpenPlainCopy:
             require_spare_room_for_file(directory, size, self._copy.retention, extra=extra, configured=locations)
 
     def _stale_file_at(self, revision: int) -> str:
-        """Return the name of the last backup if it contains stale data at `revision`, or an empty string otherwise. A
-        backup with stale data is retried often, so storing every duplicate would fill the storage.
+        """Return the name of the last backup if its data is stale and is at the same `revision`. Otherwise, return an
+        empty string.
+
+        A backup with stale data is retried often, and storing the same data on every retry would fill the storage.
         """
         own = (held.file for held in examine(self._destination, self._cluster).backups if held.file.whose is Whose.OWN)
         last = max(own, key=lambda file: file.name, default=None)
@@ -245,8 +247,8 @@ class OpenPlainCopy:
         return host.read() if (host := self._last_backups()) is not None else []
 
     def _recorded_backups(self, now: datetime, at_most: int | None = None) -> Iterator[tuple[str, datetime, Whose]]:
-        """Yield the name, time and ownership of each backup that has a metadata file, newest first. Backups dated in
-        the future are yielded last.
+        """Yield each backup that has a metadata file, as its name, its time and whether it belongs to this cluster. The
+        newest backup comes first, except that backups dated in the future come last.
         """
         stored = set(self._names)
         parsed = [
@@ -265,8 +267,8 @@ class OpenPlainCopy:
         held = {backup.file.name: backup for backup in every if backup.file.whose is not Whose.ANOTHER}
         half = self._copy.within / 2
         since = last if last is not None and last <= now else now - min(timedelta(days=1), half)
-        # The time of the last verification is not stored, so a backup is verified again whenever its age passes a
-        # multiple of half the verification interval.
+        # There is no record of when each backup was last verified, so use its age instead. Verify a backup again each
+        # time its age passes a multiple of half the verification interval.
         chosen = [
             backup
             for backup in held.values()

@@ -1,5 +1,5 @@
-"""Data types for the problems encountered during a scheduled run. They are formatted in alerts, and `backstay status`
-shows the problems that are known only to this host.
+"""Data types for the problems encountered during a scheduled run. These problems appear in alerts. `backstay status`
+also shows the ones that only this host knows about.
 """
 
 from collections.abc import Iterable
@@ -23,12 +23,12 @@ class Problem:
     remedy: str = ""
     copy: str = ""
     suspected: str = ""
-    """For a suspected data loss, the name of the backup that was put on hold. Each held backup is a separate problem
-    and triggers only one alert.
+    """For a suspected data loss, the name of the backup that was protected from deletion (put on hold). Each such
+    backup is treated as a separate problem, which triggers only one alert.
     """
     event: str = ""
-    """The name of the event that caused the problem. Problems from the same event share one key and one message across
-    destinations.
+    """The name of the event that caused the problem. If one event causes problems at several destinations, they share
+    one identifying key and are reported in one message.
     """
 
     @classmethod
@@ -86,10 +86,14 @@ class ProblemSet:
 
     @property
     def is_suspicion(self) -> bool:
-        """Whether every problem is a suspected data loss based only on a large drop in the number of keys."""
+        """Whether all of the problems are suspected data losses for which the only evidence is a large drop in the
+        number of keys.
+        """
         return bool(self.problems) and all(problem.suspected for problem in self.problems)
 
     def after(self, before: ProblemSet) -> ProblemSet:
-        """Return a copy that also includes the problems in `before` for destinations that were not checked this time."""
+        """Return a copy of this set in which the destinations that were not checked this time keep their problems from
+        the previous set (`before`).
+        """
         earlier = (problem for problem in before.problems if problem.copy in self.unchecked)
         return replace(self, problems=ProblemSet.of((*self.problems, *earlier)).problems, unchecked=())

@@ -28,10 +28,12 @@ from backstay.repository.record.entries import OK, WRITTEN_OFF, Entry, Kind, Pro
 from backstay.repository.record.segments import Record
 
 _ONE_EVENT = timedelta(hours=1)
-"""The window within which entries from different repositories and hosts are treated as the same history break or recovery."""
+"""Audit log entries from different repositories and hosts that are this close in time are treated as one event: the
+same history break (evidence of data loss) or the same recovery.
+"""
 _SAME_RUN = timedelta(hours=1)
-"""The maximum time between a new repository's first backup and the audit log entry that adds the repository to the
-policy. The same scheduled run writes both, in either order.
+"""The maximum time between two events for a new repository: its first backup, and the audit log entry that adds it to
+the policy. One scheduled run writes both, but either can come first.
 """
 _WITH_OWN_EVENT = frozenset(
     kind.code
@@ -123,7 +125,9 @@ class Report:
 
     @property
     def repositories(self) -> list[str]:
-        """The names of the repositories that were read or that the policy required during the period."""
+        """The names of the repositories that the report covers: the ones that were read, and the ones that the backup
+        policy required during the report's period.
+        """
         promised = _promised_names(self.promises, self.since, self.until)
         read = [copy.name for copy in self.status.copies]
         # The user specified the repository by location instead of by name.
@@ -164,10 +168,10 @@ def make_report(
     checked: Entry | None = None,
     until: datetime | None = None,
 ) -> Report:
-    """Build the report for the period from `since` to `until`, which defaults to now.
+    """Build the report for the period from `since` to `until`. By default, the period ends now.
 
-    `records` maps each repository name to its audit log, or to None if the log is unreadable. `promise` is the policy
-    currently configured in backstay.toml.
+    `records` maps each repository name to its audit log, or to None if the log is unreadable. `promise` contains the
+    backup objectives, such as the RPO, that are currently configured in backstay.toml.
     """
     now = status.now
     end = now if until is None else min(until, now)
@@ -215,8 +219,8 @@ def make_report(
 
 
 def with_recorded_problems(status: ClusterStatus, checked: Entry) -> ClusterStatus:
-    """Add the problems from the logged status entry `checked` to `status`. This completes a status that was computed
-    from only the newest backups.
+    """Add the problems from an earlier status check to `status`. `checked` is that check's entry in the audit log. This
+    fills in what is missed when a status is computed from only the newest backups.
     """
     present = {finding.code for finding in status.findings} | {RPO_BREACHED.code, NOTHING_SAVED.code}
     kinds = catalogue()
@@ -264,11 +268,11 @@ def _promised_names(promises: Promises, since: datetime, until: datetime) -> lis
 def _repository_spans(
     status: ClusterStatus, entries: Sequence[Entry], promises: Promises, period: Span, of_cluster: Sequence[Span]
 ) -> Iterator[tuple[str, Span]]:
-    """Yield the backup gaps of each required repository, and the periods that its audit log does not cover. Periods
-    that affect the whole cluster are omitted.
+    """Yield the gaps between backups in each required repository, and the periods for which the audit log has no
+    information about that repository. Gaps and periods that affect the whole cluster are omitted.
 
-    The repositories are taken from the policies in effect during the period, because a repository may have been removed
-    since, or the user may have specified only one.
+    A repository is required if a backup policy listed it during the reporting period. The current list of repositories
+    is not used, because one may have been removed since, or the user may have specified only one.
     """
     states = {copy.name: copy.state for copy in status.copies if copy.state is not None}
     promised = _promised_names(promises, period.begin, period.end)
@@ -290,10 +294,10 @@ def _repository_spans(
 
 
 def _gaps_by_failures(name: str, entries: Sequence[Entry], now: datetime) -> Iterator[Span]:
-    """Infer the backup gaps of repository `name` from the audit logs of the other repositories, because its own log was
-    not read.
+    """Infer the periods in which the repository `name` received no backups. Its own audit log was not read, so the logs
+    of the other repositories are used.
 
-    A gap begins at the last backup before a failed attempt and ends at the first status entry that reports no problem
+    A gap begins at the last backup before a failed attempt. It ends at the first status entry that reports no problem
     for that repository.
     """
     saved = [entry.time for entry in entries if entry.kind is Kind.BACKUP and entry.result == OK]
@@ -391,10 +395,10 @@ def _write_offs(entries: Sequence[Entry]) -> Iterator[Event]:
 
 
 def _is_same_event(group: Sequence[Entry], entry: Entry) -> bool:
-    """Check whether `entry` describes the same history break or recovery as `group`.
+    """Check whether the audit log entry `entry` describes the same history break or recovery as the entries in `group`.
 
-    A recovery is logged several times: `recover` logs its duration, and each host's first backup afterwards logs the
-    recovery ID.
+    One recovery produces several entries. `recover` logs its duration, and each host then logs the recovery ID with its
+    next backup.
     """
     first = group[0]
     if entry.result != first.result:
@@ -410,10 +414,11 @@ def _is_same_event(group: Sequence[Entry], entry: Entry) -> bool:
 
 
 def _current_problems(entries: Sequence[Entry]) -> Iterator[Event]:
-    """Yield an event for each problem in the status entries, except for the problems in `_WITH_OWN_EVENT`.
+    """Yield an event for each problem in the hosts' status entries. The problems in `_WITH_OWN_EVENT` are skipped
+    because they have their own events.
 
-    An event begins when a host first reports the problem and ends with that host's next entry without it. If the
-    problem was never resolved, the event ends with the host's last entry.
+    An event begins when a host first reports the problem, and ends at the first later entry in which that host no
+    longer reports it. If the problem was never resolved, the event ends at the host's last entry.
     """
     verdicts = sorted((entry for entry in entries if entry.kind is Kind.VERDICT), key=lambda entry: entry.host)
     for host, own in groupby(verdicts, key=lambda entry: entry.host):

@@ -266,8 +266,8 @@ def _discarded_text(report: Report) -> str:
 
 
 def _unread(report: Report) -> list[str]:
-    """Return the required repositories for which the report has no data. These repositories were not read under their
-    configured names, and the audit log does not list any of their backups.
+    """Return the repositories that the report must cover but has no data for. This is the case if no repository was
+    read under that configured name and the audit log lists no backup to it.
     """
     known = {copy.name for copy in report.status.copies} | {entry.repository for entry in report.succeeded(Kind.BACKUP)}
     return [name for name in report.repositories if name not in known]
@@ -279,8 +279,8 @@ def _promised(promise: Promise) -> tuple[str, str, str, str]:
 
 
 def _outcome(report: Report, misses: Sequence[Event], evidence: object, *, is_partial: bool = False) -> ObjectiveResult:
-    """Determine the outcome of an objective. It is met only if there are no misses, there is `evidence`, and the audit
-    log covers the whole period.
+    """Determine whether an objective, such as the RPO, was met. It counts as met only if it was never missed, there is
+    supporting `evidence`, and the audit log covers the whole period.
     """
     if misses:
         return ObjectiveResult.MISSED
@@ -321,7 +321,8 @@ def _copies_text(report: Report) -> str:
     counts = Counter(entry.repository for entry in report.succeeded(Kind.BACKUP))
     names = [name for name in report.repositories if name not in _unread(report)]
     text = ", ".join(f"{counted(counts[name], 'backup')} in {name}" for name in names) or "no backups recorded"
-    # If the whole report has missing records, the summary already mentions that.
+    # Mention incomplete records only if they are limited to some repositories. If they affect the whole report, the
+    # summary already mentions them.
     if report.unknown_copies and not report.unknown:
         return f"{text}; records for {enumerated(report.unknown_copies)} are incomplete"
     return text

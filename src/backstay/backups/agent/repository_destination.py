@@ -1,8 +1,11 @@
 """A backup destination that is a backstay repository.
 
-An agent opens the repository without a private key, takes backups and verifies them up to the `intact` level. With
-`maintain = true`, it also runs a restore test on the current day's backup and deletes expired backups. A maintenance
-host has a private key, so it can also rebuild any backup and merge data files.
+A backup host (agent) opens the repository without a private key. It takes backups and verifies that they are complete
+and not corrupt (the `intact` level). With `maintain = true`, it also runs a restore test on the current day's backup
+and deletes expired backups.
+
+A maintenance host has a private key, so it can also verify any backup by restoring it to a file, and can merge data
+files.
 """
 
 import logging
@@ -109,11 +112,13 @@ class Tools:
 
 @dataclass(frozen=True, slots=True)
 class RepositoryCopy:
-    """A configured repository destination.
+    """A repository that is configured as a backup destination.
 
-    `opened` opens the repository, with or without private keys. `within` is the maximum time for which a backup may go
-    unverified. If `others` is not empty, a regular backup is deleted only if one of those repositories also has it, or
-    if it is more than `promised` older than the newest backup.
+    `opened` is a callback that opens the repository, with or without private keys. `within` is the maximum time for
+    which a backup may go unverified.
+
+    `others` lists the repositories in which backups must be replicated. If there are any, a regular backup is deleted
+    only if one of them also has it, or if it is older than the newest backup by more than the duration `promised`.
     """
 
     name: str
@@ -129,11 +134,15 @@ class RepositoryCopy:
     documents: Documents | None = None
     """A cache of the manifests and notes read during this run. Each step lists them again but downloads only the new ones."""
     expects_drill: bool = False
-    """Whether a restore test of the new backup will follow verification, in which case verification skips that backup."""
+    """Whether the new backup will get a restore test after the verification phase. If so, the verification phase skips
+    that backup.
+    """
     previous_policy: Callable[[WriterState], PreviousPolicy | None] = lambda _: None
     """A callback that returns the retention policy used in this host's last check, or None if there was no previous check."""
     opened_for_changes: Callable[[], AbstractContextManager[Repository]] | None = None
-    """A lighter alternative to `opened` that makes fewer storage requests, used to add an archive batch."""
+    """A function that opens the repository in order to add a batch to the change archive. It makes fewer storage
+    requests than the `opened` function.
+    """
     full_because: str = ""
     """The reason why the next backup must be a full backup that does not reuse existing files."""
     location: str = ""
@@ -298,8 +307,8 @@ class OpenRepositoryCopy:
         )
 
     def _finish_check(self, check: CheckResult, now: datetime) -> CheckResult:
-        """Complete a deferred `check`: verify the new backup unless the restore test already did, and mark expired
-        backups for deletion.
+        """Finish the backup check that was postponed until after the restore test. Verify the new backup, unless the
+        restore test has already done so, and mark expired backups for deletion.
         """
         catalogue, facts = read_catalogue(self._repository), read_facts(self._repository)
         new = [point for point in self._points(catalogue) if point.id == check.left_to_drill]
@@ -333,7 +342,7 @@ class OpenRepositoryCopy:
     def _verify_due(
         self, catalogue: Catalogue, facts: Sequence[Fact], now: datetime, last: datetime | None, *, but: str
     ) -> tuple[RepositoryVerification, list[Fact]]:
-        """Verify the backups that are new or due for verification, except the one with ID `but`, and record the results."""
+        """Verify the backups that are new or due for verification, and record the results. `but` is the ID of a backup to skip."""
         points = [point for point in self._points(catalogue) if point.id != but]
         checked = last_verifications(points, facts, INTACT)
         chosen = {point.id for point in checked if point.verified is None}
@@ -353,11 +362,13 @@ class OpenRepositoryCopy:
         return verified, new_facts
 
     def maintain_own(self, point: str, check: CheckResult | None, now: datetime) -> OwnMaintenance:
-        """Run a restore test on the backup with ID `point`, which this host took today, and then complete `check`. The
-        test is skipped if `point` is empty.
+        """Maintain the repository from the host that takes the backups:
 
-        Afterwards, delete expired backups if this host has maintenance permission and the last restore test did not
-        fail.
+        * Run a restore test on the backup with ID `point`, which this host took today. The test is skipped if `point`
+          is empty.
+        * Finish any part of `check` that was postponed until after the test.
+        * Delete expired backups, provided that this host has maintenance permission and the last restore test did not
+          fail.
         """
         self._state.lend_epochs(self._repository)
         catalogue = read_catalogue(self._repository)
@@ -442,7 +453,8 @@ class OpenRepositoryCopy:
         recalled = self._undelete_outdated(catalogue, wrong, key)
         if recalled:
             catalogue = read_catalogue(self._repository)
-        # If the repository has no separate roles, the agents mark expired backups themselves.
+        # Mark expired backups for deletion only if the repository has separate agent and maintainer roles. Otherwise,
+        # the hosts that take the backups mark them.
         marked = RetentionResult()
         if self._repository.trust.has_roles:
             marked = self._mark_expired(catalogue, facts, key, now)
@@ -553,13 +565,14 @@ class OpenRepositoryCopy:
 
     def _drill_own_backup(self, catalogue: Catalogue, name: str, now: datetime) -> OwnMaintenance:
         point = next((manifest for manifest in catalogue.points if manifest.id == name), None)
-        # The daily key that encrypted the backup has just expired.
+        # Skip the test if the backup can no longer be read, which happens if the daily key that encrypted it has just
+        # expired.
         if point is None or readable_facts(self._repository, point) is None:
             return OwnMaintenance()
         rebuilt = self._test_restore(catalogue, point)
         facts = self._record_verification(rebuilt, REBUILT if self._copy.tools.drill is None else DRILLED, now)
-        # Downgrade warnings to notes. If the host has no etcd binary, or no password for the restored etcd, it has
-        # already verified as much as it can.
+        # Downgrade warnings to notes. A warning means, for example, that the host has no etcd binary or no password for
+        # the restored etcd, so it has already verified as much as it can.
         findings = tuple(
             finding if finding.severity is Severity.ERROR else replace(finding, severity=Severity.NOTE)
             for verified in rebuilt.points
@@ -585,10 +598,11 @@ class OpenRepositoryCopy:
         return writer is not None and writer.maintains
 
     def _undelete_outdated(self, catalogue: Catalogue, wrong: WrongMarks, key: SigningKey) -> int:
-        """Unmark the backups that were marked for deletion under a shorter retention policy, and return their number.
+        """Cancel the pending deletion of backups that were marked under an earlier, shorter retention policy. Return
+        the number of backups that were unmarked.
 
-        Afterwards, the previous policy can no longer justify any other deletion mark, even one with an earlier
-        timestamp.
+        This also records the current policy in place of the earlier one. From then on, the earlier policy is not
+        accepted as the reason for marking any other backup, even if the mark has an earlier timestamp.
         """
         self._state.remember_marks(wrong.inherited)
         remember_policy(self._state.directory, self._copy.cluster, self._copy.retention)
@@ -633,9 +647,9 @@ class OpenRepositoryCopy:
         return wrong_marks(catalogue, kept_by, self._copy.retention, find_previous, self._state.own_marks())
 
     def _ids_held_elsewhere(self, catalogue: Catalogue) -> Collection[str] | None:
-        """Return the IDs of the backups that may be deleted because another repository also contains them or because
-        they do not need to be replicated (see `held_elsewhere`). Returns None if there are no other repositories to
-        check.
+        """Return the IDs of the backups that replication does not prevent from being deleted. Either another repository
+        also contains them, or they do not need to be replicated (see `held_elsewhere`). Return None if there are no
+        other repositories to check.
         """
         others = self._copy.others
         every = (*catalogue.points, *catalogue.expired, *catalogue.swept)

@@ -47,8 +47,8 @@ class HostView:
     max_key_loss: float
     remembered: Sequence[LastBackup]
     spare_lineages: Collection[str]
-    """The lineages (chains of backups) that were written by spare machines. They are excluded because their backups
-    could hide the fact that this host's backups have stopped.
+    """The backup chains (lineages) that were written by spare machines rather than by production. They are excluded
+    because a recent backup from a spare machine could hide the fact that this host's backups have stopped.
     """
     breaks: Sequence[Finding]
     recent: Sequence[Entry]
@@ -205,12 +205,13 @@ class Heads:
 
 
 def read_heads(repository: Repository, now: datetime, cluster: str = "", lineage: str = "") -> Heads:
-    """Return the newest backup of `cluster` that is not dated after `now`. If the newest backup of a lineage (a chain
-    of backups) is dated after `now`, it is included too. An empty `cluster` matches all clusters.
+    """Return the newest backup of `cluster` that is not dated after `now`. An empty `cluster` matches all clusters. If
+    a lineage (a chain of backups) ends with a backup dated after `now`, that backup is returned as well.
 
-    Unless `lineage` is given, all lineages are read backwards in a single merged pass, which avoids reading the months
-    of maintenance commits that can follow an old lineage's last backup. Corrupt manifests are skipped. Raises
-    `RepositoryNewer` and storage errors.
+    Unless `lineage` selects one, all lineages are read together, newest manifest first. An old lineage's last backup
+    can be followed by months of maintenance manifests, and this order avoids reading them.
+
+    Corrupt manifests are skipped. Raises `RepositoryNewer` and storage errors.
     """
     listed = listed_manifests(repository, f"{lineage}/" if lineage else "")
     tagged = cache(partial(tagged_as_extra, repository))
@@ -227,8 +228,9 @@ def read_heads(repository: Repository, now: datetime, cluster: str = "", lineage
 def _back_to_head(
     repository: Repository, lineage: str, sequences: Sequence[int], tagged: Callable[[], Collection[str]]
 ) -> Iterator[Manifest]:
-    """Yield a lineage's manifests from newest to oldest, stopping after the first regular backup. Maintenance commits
-    are included, but stale, extra and unauthorised backups are skipped.
+    """Yield the manifests of one lineage (chain of backups), newest first, up to and including the latest regular
+    backup. Manifests written by maintenance are included. Backups are skipped if their data is stale, they are extra
+    (unscheduled) backups or their signer is not authorised.
     """
     for sequence in reversed(sequences[-_MAX_SCANNED:]):
         try:

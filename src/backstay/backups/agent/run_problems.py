@@ -51,8 +51,8 @@ Problems = Iterator[Problem]
 INTERRUPTED = errors.Interrupted.kind.code
 """The problem code for a run that was interrupted during maintenance."""
 _ALERT_OF = {CHECKS: Alert.CHECKS, MAINTENANCE: Alert.CHECKS, PROMISES: Alert.PROMISES, RETENTION: Alert.RETENTION}
-"""Maps topics to the alerts that are updated only after a backup or verification. Between those updates, the general
-status alert reports their findings.
+"""The dedicated alert for each topic of findings. These alerts are updated only after a backup or verification. In
+between, findings on these topics are reported by the general status alert.
 """
 
 
@@ -72,7 +72,7 @@ def of_backups(report: AgentReport) -> ProblemSet | None:
 
 
 def of_breaks(report: AgentReport) -> ProblemSet | None:
-    """Return the unresolved history breaks that a run found, or None if it did not store a backup."""
+    """Return the unresolved signs of data loss (history breaks) that a run found, or None if the run did not store a backup."""
     saved = {outcome.name: outcome.findings for outcome in report.outcomes if outcome.stored is not None}
     return _of_breaks(saved, report.copies, report.started) if saved else None
 
@@ -86,8 +86,8 @@ def _of_breaks(checked: Mapping[str, Iterable[Finding]], copies: Iterable[str], 
 
 
 def _with_events(copies: Mapping[Finding, str], now: datetime) -> Problems:
-    """Yield a `Problem` for each finding, using the description of its data loss event if it has one. Namespace names
-    are omitted because alerts leave the host.
+    """Yield a `Problem` for each finding. If the finding is part of a data loss event, the problem describes that
+    event. Namespace names are omitted because alerts are sent to external systems.
     """
     events = {finding: event for event in find_events(copies) for finding in event.kept}
     for finding, copy in copies.items():
@@ -166,17 +166,21 @@ def of_maintenance(report: MaintenanceReport) -> ProblemSet:
 
 
 def of_error(problem: errors.BackstayError) -> ProblemSet:
-    """Return the alert problem for a run that was aborted by the error `problem`."""
+    """Convert the error that aborted a run into a problem to send an alert about."""
     return ProblemSet.of([Problem.of_error(problem)])
 
 
 def of_failed_run(finding: Finding, copies: Iterable[str]) -> ProblemSet:
-    """Return the alert problem for a run that failed before it could check the destinations in `copies`."""
+    """Return the problem to alert on when a run fails before it can check the backup destinations. `copies` contains
+    the names of those destinations.
+    """
     return ProblemSet.of([Problem(code=finding.code, evidence=finding.evidence, remedy=finding.remedy)], copies)
 
 
 def of_interruption(copies: Iterable[str]) -> ProblemSet:
-    """Return the alert problem for a run that was interrupted during maintenance."""
+    """Return the problem to send an alert about when a run was interrupted during a restore test or while deleting
+    expired backups.
+    """
     evidence = "the run was interrupted during a restore test or while deleting expired backups"
     return ProblemSet.of([Problem(code=INTERRUPTED, evidence=evidence, remedy=RUN_KILLED.remedy)], copies)
 
@@ -197,8 +201,10 @@ def of_silent_hosts(heartbeats: Iterable[Heartbeat], repositories: Sequence[str]
 
 
 def of_verdict(status: ClusterStatus, open_topics: Collection[Topic], reported: Collection[str]) -> ProblemSet:
-    """Return the problems in `status` that no other alert covers. `reported` contains the keys of the problems for
-    which this alert has already been sent, and those problems are kept until they are resolved.
+    """Return the problems in `status` that no other alert covers.
+
+    A problem that this alert has already reported stays in the result until it is resolved. `reported` contains the
+    keys of those problems.
     """
     is_failing = BACKUPS in open_topics or any(_routed_to(Alert.BACKUPS, status.findings))
     open_alerts = {Alert.ARCHIVE if topic is STALLED_ARCHIVE else _ALERT_OF.get(topic) for topic in open_topics}
@@ -207,7 +213,8 @@ def of_verdict(status: ClusterStatus, open_topics: Collection[Topic], reported: 
         route = route_of(problem.code)
         if route.alert not in (Alert.VERDICT, *_ALERT_OF.values()):
             return False
-        # Always report an RPO violation during a silence, because the alert for its cause may be deferred.
+        # An RPO violation is normally omitted if another alert already reports its cause. While alerts are silenced,
+        # that other alert may be deferred, so always report the violation.
         if problem.code == RPO_BREACHED.code and status.is_silenced:
             return True
         is_explained = is_failing or not open_alerts.isdisjoint(route.explained_by)
@@ -219,8 +226,8 @@ def of_verdict(status: ClusterStatus, open_topics: Collection[Topic], reported: 
 
 
 def of_unsaved_changes(status: ClusterStatus) -> ProblemSet | None:
-    """Return the alert problem for changes that have not been archived to any repository. It is resolved only when
-    archiving resumes, not by a backup.
+    """Return the problem to alert on if etcd has changes that have not been archived to any repository. Taking a backup
+    does not resolve this alert. It is resolved only when archiving resumes.
     """
     for finding in status.findings:
         if finding.code == CHANGES_UNSAVED.code:
@@ -230,8 +237,8 @@ def of_unsaved_changes(status: ClusterStatus) -> ProblemSet | None:
 
 
 def of_held_breaks(status: ClusterStatus) -> ProblemSet:
-    """Return the history breaks in `status`. Since the last backup, another host may have detected a break or the
-    operator may have acknowledged one.
+    """Return the history breaks (evidence of data loss) that `status` reports. They may have changed since the last
+    backup, because another host may have detected a break or the operator may have acknowledged one.
     """
     read = {copy.name: copy.state.breaks for copy in status.copies if copy.state is not None}
     return _of_breaks(read, (copy.name for copy in status.copies), status.now)
@@ -243,8 +250,8 @@ def problems_of(status: ClusterStatus) -> list[Problem]:
 
 
 def failing_copies(state: Path, cluster: str, copies: Collection[str]) -> Collection[str]:
-    """Return the destinations that have an open problem. This host must take a backup itself to find out whether such a
-    problem has been resolved.
+    """Return the destinations that have an unresolved problem. This host can find out whether such a problem persists
+    only by taking a backup itself.
     """
     names = {own.copy for own in open_problems(state, cluster, (BACKUPS, BREAKS, CHECKS, PROMISES, RETENTION))}
     return copies if "" in names else names
@@ -258,17 +265,17 @@ def copies_to_recheck(state: Path, cluster: str) -> frozenset[str]:
 def host_problems(
     state: Path, cluster: str, plain_copies: Collection[str], source_problem: str, *, is_running: bool
 ) -> tuple[Problem, ...]:
-    """Return the open problems that are known only to this host. Other problems are read from storage, where they may
-    already have been resolved.
+    """Return the unresolved problems that only this host knows about. All other problems are read from the backup
+    storage instead, which shows whether they have since been resolved.
 
-    `source_problem` is the error code of the last failed read from etcd. It is excluded because the status already
-    reports it as a failed attempt.
+    `source_problem` is the error code of the last failed read from etcd. That problem is omitted because the status
+    already reports it as a failed attempt.
     """
     of_runs = (RUN_KILLED.code, UNIT_FAILED.code, DELETION_REFUSED.code, *(() if is_running else (INTERRUPTED,)))
 
     def is_unrecorded(own: Problem) -> bool:
-        """Check whether a problem is not recorded in the repository, which stores verification results but not the
-        errors that prevented verification.
+        """Check whether a problem cannot be seen from the repository. The repository stores verification results, but
+        not the errors that prevented a verification from running.
         """
         is_promise = route_of(own.code).alert is Alert.PROMISES
         return is_promise or own.code in errors.catalogue() or own.code in of_runs or own.copy in plain_copies

@@ -1,9 +1,9 @@
-"""Apply retention during scheduled runs. An agent marks expired backups for deletion, and a maintenance host merges
-data files and prunes the marked backups.
+"""Apply the retention policy during scheduled runs. A host that takes backups marks the expired ones for deletion. A
+maintenance host merges data files and prunes the marked backups.
 
-If a retention plan looks like a mistake, safety checks block it and a finding asks the operator to review it. The
-mass-deletion check is an exception, because many backups expire at once after a pause. Instead, each run marks at most
-a fifth of the backups, oldest first.
+If a retention plan looks like a mistake, safety checks block it and a finding asks the operator to review it. A plan is
+not blocked merely for deleting many backups, because that is normal after a pause. Instead, each run marks at most a
+fifth of the backups, oldest first.
 """
 
 import logging
@@ -35,8 +35,8 @@ from backstay.telemetry import Progress
 
 _log = logging.getLogger(__name__)
 HEAD_LEVEL = "intact"
-"""The verification level that the newest backup must reach before older backups are marked for deletion. An agent
-cannot verify beyond this level because it has no private key.
+"""How thoroughly the newest backup must be verified before older backups are marked for deletion. A backup host has no
+private key, so this is the highest verification level that it can reach.
 """
 _BUSY = (errors.LeaseHeld, errors.RetentionChanged)
 """Errors that indicate that another host is applying retention concurrently. The next run retries."""
@@ -67,13 +67,14 @@ def mark(
     state: WriterState,
     copied: Collection[str] | None = None,
 ) -> RetentionResult:
-    """Mark the expired backups of `cluster` for deletion according to `policy`, and remove the revision history from
+    """Mark the backups of `cluster` that have expired under `policy` for deletion, and remove the revision history from
     old backups.
 
-    If `copied` is given, only the backups with those IDs are affected.
+    `copied` lists the IDs of the backups that also exist in another repository. If it is given, all other backups are
+    left unchanged.
     """
 
-    # This host can decrypt only today's backups, so the plan does not include the key counts of older backups.
+    # The plan does not include the key counts of older backups, because this host can decrypt only today's backups.
     plan = make_plan(
         repository,
         catalogue,
@@ -164,7 +165,9 @@ def sweep(
     copied: Collection[str] | None = None,
     confirmed: Collection[str] = (),
 ) -> RetentionResult:
-    """Delete the backups whose deletion marks are old enough. `policy` is checked again because any agent can mark backups."""
+    """Delete the backups that have been marked for deletion for long enough. Any backup host can mark a backup, so the
+    retention `policy` is checked again before deleting.
+    """
     try:
         policies = [retention_sweep.ClusterPolicy(policy, cluster, copied)]
         swept = retention_sweep.sweep(

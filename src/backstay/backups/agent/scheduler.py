@@ -34,14 +34,16 @@ lazy from backstay.backups.agent.destination import CheckResult, Copy, OwnMainte
 
 _log = logging.getLogger(__name__)
 _CHECKS_EARLY = 10
-"""With a cron schedule, verification may run up to a tenth of its interval early, because scheduled runs start slightly late."""
+"""With a cron schedule, verification may run early by up to a tenth of its interval. This tolerance is needed because
+scheduled runs start slightly late.
+"""
 _SAME_POINT = 20
-"""A backup is attributed to another host if it is newer than the last backup known to this host by more than a
-twentieth of the backup interval.
+"""The divisor for the time tolerance used to recognise this host's last backup. A backup that is newer by more than a
+twentieth of the backup interval is assumed to come from another host.
 """
 _ROUNDS_WITHOUT_OWN = 4
-"""The number of `check_every` intervals after which this host takes a backup itself, even if other hosts are taking the
-backups. The wait is extended if that is necessary for every host to have a turn.
+"""The longest time that this host leaves the backups to other hosts, as a number of `check_every` intervals. After
+that, it takes a backup itself. The time is extended if it is too short for every host to have a turn.
 """
 _SEVERE = (ExitStatus.TAMPERED, ExitStatus.VERIFICATION_FAILED)
 """Exit statuses that apply to the whole run if any destination fails with them, even if the other destinations succeeded."""
@@ -105,7 +107,7 @@ class AgentReport:
     with_new_changes: tuple[str, ...] = ()
     """The repositories in which this run has archived changes."""
     restarts: tuple[CopyOutcome, ...] = ()
-    """The results of the extra backup that was taken to restart timer-based archiving."""
+    """The results of the extra backup that was taken so that timer-based archiving could start again from a new backup."""
 
     @property
     def has_verified_backup(self) -> bool:
@@ -175,13 +177,13 @@ class AgentPlan:
 class Agent[Source]:
     """The backup agent for one cluster.
 
-    * `open_source` returns a context manager that reads the cluster once. It stays open until all destinations are
-      done.
-    * `find_triggers` detects changes that make the last backups at the given destinations outdated.
+    * `open_source` returns a context manager that reads the cluster once. It stays open until the backup has finished
+      at all destinations.
+    * `find_triggers` takes a list of destinations and detects changes that make their last backups outdated.
     * `before_work` is called if a backup is due.
     * `recheck` lists the destinations to verify after their backup, even if verification is not due.
-    * `defers_checks` normally leaves verification to the next scheduled run, so that the user waits only for the
-      backups.
+    * If `defers_checks` is true, verification is normally left to the next scheduled run, so that the user waits only
+      for the backups.
     """
 
     def __init__(
@@ -210,8 +212,8 @@ class Agent[Source]:
         self._workers = workers
 
     def plan(self, memory: RunMemory, *, at_once: bool = False) -> AgentPlan:
-        """Determine which destinations are due, without changing anything. Destinations that have no runs in `memory`
-        are queried for their newest backup.
+        """Determine which destinations are due for a backup, without changing anything. If the saved run history
+        (`memory`) has no runs for a destination, the destination is queried for its newest backup.
         """
         now = self._clock.now()
         memory, unreachable = self._ask_unknown_copies(memory, now)
@@ -221,8 +223,10 @@ class Agent[Source]:
         return self._decide(memory, triggers, now, unreachable)
 
     def run(self, memory: RunMemory, *, at_once: bool = False) -> AgentReport:
-        """Take every backup that is due. If `at_once` is true, back up to every destination immediately, and verify the
-        new backups unless `defers_checks` is set.
+        """Take every backup that is due.
+
+        If `at_once` is true, back up to every destination immediately. The new backups are then also verified, unless
+        the scheduler was created with `defers_checks`.
         """
         began = self._clock.monotonic()
         plan = self.plan(memory, at_once=at_once)
@@ -312,10 +316,10 @@ class Agent[Source]:
         return {name: memory.of(name) for name in self._copies}
 
     def _ask_due_copies(self, plan: AgentPlan) -> tuple[AgentPlan, dict[str, CopyOutcome]]:
-        """Query the due destinations for their newest backup.
+        """Ask each destination that is due for a backup for the time of its newest backup.
 
-        Returns the plan without the destinations that another host has already backed up, and a failed outcome for each
-        destination that did not respond.
+        Return an updated plan, which omits the destinations in which another host has already stored a backup. Also
+        return a failed outcome for each destination that did not respond.
         """
         answers = self._workers.work(
             {name: self._newest_job(name, plan.now) for name in plan.due}, self._promised.reach.total_seconds()
@@ -338,8 +342,8 @@ class Agent[Source]:
         return plan, {name: outcome for name, outcome in failed.items() if name in plan.due}
 
     def _take_turn(self, plan: AgentPlan, newest: Mapping[str, datetime], failed: Collection[str]) -> AgentPlan:
-        """Claim the backups for destinations shared with other hosts, or remove them from the plan if it is another
-        host's turn.
+        """Decide which host takes the backups that are due for destinations shared with other hosts. If it is this
+        host's turn, claim the backups. Otherwise, remove them from the plan.
         """
         shared = {
             name: DueBackup(
@@ -361,14 +365,15 @@ class Agent[Source]:
         if not host:
             return plan
         _log.info("leaving this backup to %s", host)
-        # Leave the failed destinations to that host as well, so that only one alert is sent for them.
+        # Also skip the destinations that this host failed to query. The other host takes them over, so that the failure
+        # causes only one alert.
         own = {name: why for name, why in plan.due.items() if name not in shared and name not in failed}
         return replace(plan, due=own, turn_of=host)
 
     def _may_skip(self, memory: CopyMemory, name: str, now: datetime) -> bool:
-        # Backups from other hosts cannot be fully trusted, because an attacker may have a key or another cluster may
-        # have the same name. A host therefore relies on them only after taking a backup itself, and only for a day or
-        # until its next turn.
+        # A host cannot fully trust backups taken by other hosts: an attacker may have obtained a key, or another
+        # cluster may use the same name. It therefore skips a backup only if it has recently taken one itself. That
+        # means within the last day, or within one full rotation of the hosts if that takes longer.
         longest = _ROUNDS_WITHOUT_OWN * self._promised.check_every
         if (hosts := self._turns.hosts(name)) > 1:
             longest = max(longest, hosts * self._promised.interval_of(name))
@@ -384,9 +389,9 @@ class Agent[Source]:
     def _ask_unknown_copies(
         self, memory: RunMemory, now: datetime
     ) -> tuple[RunMemory, Mapping[str, errors.BackstayError]]:
-        """Query the destinations that have no runs in `memory` for their newest backup.
+        """Look up the newest backup at each destination for which this host's journal (`memory`) has no recorded runs.
 
-        Returns the updated journal state and the errors of the destinations that did not respond.
+        Return the updated journal state, and the error for each destination that did not respond.
         """
         unknown = [name for name in self._copies if not memory.of(name).runs]
         asked = self._workers.work(
@@ -416,9 +421,10 @@ class Agent[Source]:
         memory: CopyMemory,
         saved: dict[str, CopyOutcome],
     ) -> Callable[[], CopyOutcome]:
-        """Return the job that backs up to one destination and then verifies it.
+        """Return the job that backs up to one destination and then verifies that destination.
 
-        The job adds the backup to `saved` immediately because the later steps may outlast the caller's timeout.
+        The job records the backup in `saved` as soon as it is stored. The caller therefore sees the backup even if it
+        times out during the later steps.
         """
 
         def back_up() -> CopyOutcome:
@@ -438,7 +444,8 @@ class Agent[Source]:
         return back_up
 
     def _is_check_due(self, memory: CopyMemory, now: datetime) -> bool:
-        # Verify anyway if overdue: a script may take backups so often that a scheduled one is never due.
+        # Verification is being left to the next scheduled backup. However, a script may take backups so often that a
+        # scheduled one is never due, so verify now if verification is overdue.
         if self._defers_checks:
             max_wait = 2 * max(self._promised.rpo, self._promised.check_every)
             return memory.checked is not None and now - memory.checked > max_wait
@@ -473,7 +480,9 @@ def _updated_memory(
     ended = taken + timedelta(seconds=outcome.seconds if outcome is not None and problem is None else seconds)
     code = "" if problem is None else problem.kind.code
     if outcome is not None and any(finding.code == STALE for finding in outcome.findings):
-        code = STALE  # A stale backup does not count towards the RPO, so it is retried like a failed one.
+        # A stale backup may be missing acknowledged writes and does not count towards the RPO, so it is retried like a
+        # failed one.
+        code = STALE
     # Do not back off if etcd was unreachable: the attempt put no load on it, and it needs a backup as soon as it
     # recovers.
     is_wasted = was_read and problem is not None and problem.kind.exit_status is not ExitStatus.SOURCE_UNREACHABLE

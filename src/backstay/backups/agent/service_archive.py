@@ -17,8 +17,8 @@ from backstay.runtime.wait import poll
 from backstay.runtime.workers import Workers, outcome
 
 _FOLLOWED_BACKUPS = 3
-"""The number of recent backups whose archive batches are checked. Each host's change archive continues from that host's
-last backup, which may be older than another host's.
+"""The number of recent backups whose archive batches are checked. Checking only the newest is not enough, because each
+host archives from its own last backup, and another host may have taken a newer one.
 """
 _STOPPED_AFTER_SECONDS = 60
 _WAITING_SECONDS = 20.0
@@ -37,11 +37,12 @@ def save_service_history(
     workers: Workers,
     backup_seconds: float,
 ) -> Mapping[str, str]:
-    """Wait for the archive service to catch up to the current time, and take an extra backup in each repository where
-    it does not.
+    """Wait until the archive service has saved all changes up to the current time. Take an extra backup in each
+    repository where the service does not catch up.
 
-    Returns the repositories that are still missing changes, with the reason for each. No backup is attempted for an
-    unresponsive repository, because that could delay the repair of a full etcd by an hour.
+    Return the repositories that are still missing changes, with the reason for each. No backup is attempted in a
+    repository that does not respond, because the attempt could take an hour and delay the repair of an etcd that has
+    run out of space.
     """
     began = clock.now()
     jobs = {copy.name: partial(_await_batch, copy, began, clock) for copy in copies}
@@ -86,8 +87,8 @@ def _await_batch(copy: RepositoryCopy, began: datetime, clock: Clock) -> bool:
 
 
 def _last_batch(store: BlobStore, known: BatchName) -> BatchName:
-    """Return the name of the last archive batch in the same chain as `known`. This only lists file names, so no
-    decryption key is needed.
+    """Return the name of the last batch in the change archive that belongs to the same chain as the given batch. Only
+    file names are listed, so no decryption key is needed.
     """
     stored = batches_from(store, known.lineage, known.root, known.number)
     return max(filter(None, (parse_batch(blob.name) for blob in stored)), default=known)

@@ -94,7 +94,7 @@ ENOUGH_COPIES = 2
 
 
 _WITHOUT_DRILL = frozenset(map(Cause, NO_DRILL_CODES))
-"""The causes that explain why restore tests are overdue. The findings for these causes also include the remedy."""
+"""The known reasons for an overdue restore test. Each has its own finding, which also includes the remedy."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,7 +124,9 @@ class ClusterStatus:
     assessed: str = ""
     """A sentence that describes the assessment of the last backup, or empty if there is no backup."""
     etcd: EtcdHealth | None = None
-    """The health of etcd, or None if this host does not monitor the cluster's etcd and no host has logged an outage."""
+    """The health of the cluster's etcd. It is None if no information is available: this host does not monitor that
+    etcd, and no host has logged an outage.
+    """
     has_alert: bool | None = None
     """Whether alerting is configured for this cluster, or None without a configuration file."""
     undelivered: tuple[UndeliveredAlert, ...] = ()
@@ -204,11 +206,11 @@ class ClusterStatus:
 
     @property
     def _keys_archived(self) -> datetime | None:
-        """The latest time to which any destination's change archive can restore etcd keys, or None if there is no
-        archive.
+        """The latest time to which etcd's keys can be restored from the change archive of any destination, or None if
+        there is no archive.
 
-        A run that finds no changes does not store an archive batch, so only the host that ran it knows that the archive
-        was up to date at that time.
+        A run that finds no changes does not store an archive batch. Only the host of that run knows that the archive
+        was up to date at the time, so this host's own reports are considered too.
         """
         states = {copy.name: copy.state for copy in self.copies if copy.state is not None}
         times = [state.archived for state in states.values()]
@@ -246,14 +248,17 @@ class ClusterStatus:
         """
         if self.promised is None or self.promised.changes_kept is None:
             return None
-        # Ignore users and roles, whose backup can be delayed by up to an hour.
+        # Consider only changes to keys. Changes to users and roles are ignored because backing them up can be delayed
+        # by up to an hour.
         in_copies = self._saved_until(self._keys_archived)
         unread = [copy.name for copy in self.copies if copy.state is None]
         return unsaved_changes.saved_until(in_copies, self.kept_changes, unread)
 
     @property
     def has_old_changes(self) -> bool:
-        """Whether the last changes known to be archived are older than expected when `keep_changes` is enabled."""
+        """Whether continuous archiving (`keep_changes`) has fallen behind: the time up to which changes are known to be
+        archived is longer ago than expected.
+        """
         until = self.changes_saved_until
         return until is not None and self.now - until >= unsaved_changes.LONGEST_PAUSE
 
@@ -354,10 +359,11 @@ def judge(
 
 
 def _as_seen_by_observer(copy: CopyStatus) -> CopyStatus:
-    """Mark a local-directory destination as belonging to another host if its path is missing here or contains only
-    other clusters' backups.
+    """Mark a local-directory destination as belonging to another host if the directory is missing on this machine or
+    contains only other clusters' backups.
 
-    On a machine that only monitors, that does not indicate a problem with the backup host's disk.
+    This machine only monitors the backups, so a missing directory here does not mean that anything is wrong with the
+    backup host's disk.
     """
     is_missing = isinstance(copy.failure, errors.RepositoryMissing | errors.StorageAbsent)
     is_foreign = copy.state is not None and not copy.state.last_written and not copy.state.recent
@@ -367,8 +373,10 @@ def _as_seen_by_observer(copy: CopyStatus) -> CopyStatus:
 
 
 def _without_overtaken(entries: Sequence[Entry], status: ClusterStatus) -> list[Entry]:
-    """Return `entries` without the reports of outages and unsaved changes that have been superseded by data saved
-    later. The host that logged such a report may no longer exist, so it may never log the resolution.
+    """Return `entries` without outdated reports of outages and unsaved changes. A report is outdated if data has been
+    saved since it was logged.
+
+    The host that logged the report may no longer exist, in which case it will never log that the problem is resolved.
     """
     if status.lost_now is None:
         return list(entries)
@@ -405,8 +413,8 @@ def _retirement(entries: Sequence[Entry], newest: datetime | None) -> Entry | No
 
 
 def _unread_findings(copies: Sequence[CopyStatus], entries: Sequence[Entry]) -> dict[Finding, Cause]:
-    """Return findings for the required repositories that were not read this time, for example because the user
-    specified only one. The findings repeat the problems that the last scheduled run logged.
+    """Return findings for the required repositories that this command did not read, for example because the user
+    specified only one repository. For these, the problems logged by the last scheduled run are reported again.
     """
     last = next((entry for entry in reversed(entries) if entry.promise is not None), None)
     if last is None or last.promise is None or len(last.promise.repositories) < ENOUGH_COPIES:
@@ -457,7 +465,8 @@ def _storage_findings(status: ClusterStatus, deadline: datetime | None) -> list[
 
 
 def _copies_missing(status: ClusterStatus, promised: Promised) -> list[Finding]:
-    # A destination that could not be read may still be up to date.
+    # Do not report missing backups if any destination could not be read, because that destination may still be up to
+    # date.
     if not status.missing or any(copy.state is None for copy in status.copies):
         return []
     if len(status.copies) < ENOUGH_COPIES:  # backstay.toml does not require a second repository.
@@ -488,7 +497,9 @@ def _host_findings(
 
 
 def _with_recorded_attempts(copy: CopyStatus, entries: Sequence[Entry]) -> CopyStatus:
-    """Return `copy` with the failed attempts that other hosts have logged since its newest backup."""
+    """Add failed backup attempts to the status of a destination (`copy`) and return the result. These are the attempts
+    that other hosts have logged since the destination's newest backup.
+    """
     if copy.attempts is not None or copy.state is None:
         return copy
     own = (entry for entry in entries if entry.kind is Kind.BACKUP and entry.repository == copy.name)
@@ -550,8 +561,8 @@ def _keeps_up(copy: CopyStatus, promised: Promised, newest: datetime | None) -> 
 
 
 def is_current(own: datetime | None, newest: datetime | None, interval: timedelta) -> bool:
-    """Check whether a destination is up to date, meaning that its newest backup (`own`) is less than `interval` behind
-    the `newest` backup overall.
+    """Check whether a destination is up to date. `own` is the time of its latest backup, and `newest` is the time of
+    the latest backup in any destination. The gap between them must be less than `interval`.
     """
     return own is not None and newest is not None and newest - own < interval
 
@@ -636,7 +647,8 @@ def _copy_findings(
 
 def _rpo_findings(status: ClusterStatus) -> list[Finding]:
     lost, rpo = status.lost_now, status.rpo
-    # The tier requires backups, so an up-to-date change archive does not make up for missed ones.
+    # Compare the RPO with the age of the newest backup. The backup policy (tier) requires backups, so an up-to-date
+    # change archive does not make up for missed ones.
     if rpo is None or lost is None or status.newest is None or (age := status.now - status.newest) <= rpo:
         return []
     what = f"{span_text(lost)} of writes are at risk"

@@ -68,7 +68,9 @@ _PHRASES = {
 
 
 def needs_attention(status: ClusterStatus) -> bool:
-    """Check whether there is a problem with the backups, etcd or alert delivery. Only backup problems affect the exit status."""
+    """Check whether there is a problem with the backups, etcd or alert delivery. This is broader than the command's
+    exit status, which reflects only backup problems.
+    """
     return bool(status.problems or beside_backups(status))
 
 

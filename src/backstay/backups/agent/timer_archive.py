@@ -114,7 +114,7 @@ class TimerArchive:
                 results = self._catch_up_in_all(before, prunes=not is_backup_running)
                 reports = {name: _report_of(result, before[name]) for name, result in results.items()}
                 at_work = {name for name, result in results.items() if isinstance(result, errors.RunAtWork)}
-                # The remaining reports are owned by the process that holds the lock.
+                # If another process is archiving to a repository, that process holds the lock and saves the report.
                 for name in reports.keys() - at_work:
                     self._save(name, reports[name])
                 if not at_work:
@@ -122,11 +122,11 @@ class TimerArchive:
             return reports
 
     def save_history(self, open_source: Callable[[], AbstractContextManager[ReadCluster]]) -> Mapping[str, str]:
-        """Save every revision that etcd currently has. Returns the repositories that are still missing revisions, with
+        """Save every revision that etcd currently has. Return the repositories that are still missing revisions, with
         the reason for each.
 
-        An extra backup is taken wherever this host cannot continue the archive. The next run would have to take one
-        after a compaction anyway.
+        If this host cannot continue a repository's change archive, it takes an extra backup there instead. After a
+        compaction, the next run would have to take that backup anyway.
         """
         reports = self.catch_up(waits=True)
         reasons = {name: report.paused for name, report in reports.items() if report.paused}
@@ -228,13 +228,16 @@ class TimerArchive:
     def _catch_up_in(
         self, copy: RepositoryCopy, before: ArchiveReport, sample: _RevisionSample, *, prunes: bool
     ) -> ArchiveReport:
-        """Continue archiving to one repository. This runs even if the revision is unchanged, because a host that was
-        reverted to an earlier state also sees an unchanged revision.
+        """Continue archiving to one repository.
+
+        This runs even if etcd's revision has not changed since the last run. An unchanged revision does not show that
+        the archive is up to date, because a host that was reverted to an earlier state sees the same thing.
         """
         with self._only_one(copy), (copy.opened_for_changes or copy.opened)() as repository:
             state = copy.state_of(repository)
             root = newest_root(archive_directory(state.directory, copy.cluster))
-            # Pause, because a pod without persistent state would otherwise restart the archive on every run.
+            # A pod without persistent state never has a record of a backup. Pause archiving, because the pod would
+            # otherwise restart the archive on every run.
             if root is None and not state.lineage(copy.cluster):
                 return replace(
                     before,
@@ -279,7 +282,8 @@ class TimerArchive:
         report = replace(before, waiting_bytes=status.waiting_bytes)
         if status.known is None and not status.waiting:
             reason = str(status.problem or "etcd has too many new changes to read in a single run")
-            # No progress since the last run, so later runs would fail in the same way.
+            # If archiving is stuck at the same revision as in the last run, give up, because later runs would fail in
+            # the same way.
             if status.revision == before.stuck_at:
                 raise HistoryEndsError(f"the changes after revision {status.revision} cannot be read: {reason}")
             if status.problem is None:
@@ -317,10 +321,11 @@ class TimerArchive:
     def _check_before_handover(
         self, copy: RepositoryCopy, repository: Repository, sample: _RevisionSample
     ) -> HistoryEndsError | None:
-        """Return the reason for an extra backup if etcd may have lost changes that this host archived, or None.
+        """Before another host takes over archiving, check whether etcd has lost changes that this host archived. The
+        other host cannot check this because it cannot decrypt this host's archive batches.
 
-        The host that takes over archiving cannot decrypt this host's batches. If the check is inconclusive, this host's
-        next backup repeats it.
+        If changes may have been lost, return the reason for taking an extra backup. Otherwise, return None. If the
+        check is inconclusive, this host's next backup repeats it.
         """
         try:
             with self._follower(copy, repository, sample) as follower:
@@ -350,8 +355,8 @@ class TimerArchive:
         return replace(report, paused=f"{end}; a new backup is required")
 
     def _claim(self, copy: RepositoryCopy, now: datetime) -> bool:
-        """Try to claim the extra backup that restarts archiving, and return whether this host may take it. The daily
-        limit is shared by all hosts.
+        """Try to claim the right to take the extra backup that is needed to restart archiving. Returns whether this
+        host may take it. Such backups have a daily limit, which all hosts share.
         """
         with copy.open() as opened:
             backups = opened.extra_backups(now - DAY)
@@ -387,8 +392,9 @@ class TimerArchive:
 
     @contextmanager
     def _only_one(self, copy: RepositoryCopy) -> Iterator[None]:
-        """Hold the repository's archive lock, or raise `RunAtWork` if it is taken. Without the lock, a long-running
-        service would leak one thread on every run while a network share hangs.
+        """Hold the repository's archive lock, or raise `RunAtWork` if it is already held. If a network share hangs, the
+        thread that accesses it blocks. Without the lock, a long-running service would leak another blocked thread on
+        every run.
         """
         descriptor = lock_file(StateDirectory(self.state).cluster(copy.cluster).archive_lock(copy.name))
         try:
@@ -398,8 +404,8 @@ class TimerArchive:
                 os.close(descriptor)
 
     def _reports(self) -> dict[str, ArchiveReport]:
-        """Read each repository's archive report. `problem` is cleared because it can only be left over from an archive
-        service and would be reported as a failure.
+        """Read each repository's archive report, clearing its `problem` field. Only an archive service sets that field,
+        so any value is stale and would wrongly be reported as a failure.
         """
         stored = read_reports(self.state, self.promised.cluster)
         return {copy.name: replace(stored.get(copy.name, ArchiveReport()), problem="") for copy in self.copies}

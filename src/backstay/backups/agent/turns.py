@@ -32,8 +32,8 @@ _SHORTEST_SILENCE = timedelta(hours=1)
 
 @dataclass(frozen=True, slots=True)
 class DueBackup:
-    """A backup that has been due since `since` and follows the backup taken at `after`. `allowance` is how long it is
-    allowed to take.
+    """A backup that is due. `since` is the time when it became due, `after` is the time of the preceding backup, and
+    `allowance` is how long the backup may take.
     """
 
     copy: str
@@ -44,7 +44,9 @@ class DueBackup:
 
 @dataclass(frozen=True, slots=True)
 class _Shared:
-    """The coordination state read from a repository that is shared with other hosts. `host` is this host's label."""
+    """The data that hosts use to coordinate their backups, as read from a repository that they share. `host` is this
+    host's label.
+    """
 
     host: str
     own: Heartbeat | None
@@ -53,8 +55,8 @@ class _Shared:
 
 
 class Turns:
-    """Coordination with other hosts during one scheduled run. This host always backs up to the destinations in
-    `failing` itself, so that it can detect when their problems are resolved.
+    """Coordination of which host takes each backup during one scheduled run. Backups to the destinations in `failing`
+    are never left to another host, so that this host can detect when those destinations work again.
     """
 
     def __init__(
@@ -79,15 +81,17 @@ class Turns:
         return 1 + len(self._shared[name].others) if name in self._shared else 1
 
     def may_skip(self, name: str) -> bool:
-        """Check whether another host's backup can replace this host's backup. It cannot if the destination has an open
-        problem on this host. It also cannot after a history break, because each host must put its own last backup on
-        hold.
+        """Check whether this host may skip its backup if another host has taken one. It may not in either of these
+        cases:
+
+        * The destination has an unresolved problem on this host.
+        * etcd may have lost data (a history break). Each host must then put its own last backup on hold.
         """
         return name not in self._failing and not (name in self._shared and self._shared[name].has_break)
 
     def take(self, backups: Sequence[DueBackup], now: datetime, *, may_wait: bool) -> str:
-        """Claim the due backups in shared destinations. Returns the name of the host to wait for instead, or an empty
-        string if this host should proceed.
+        """Claim the backups that are due in shared destinations, so that other hosts do not take them too. Return an
+        empty string if this host should take the backups, or else the name of the host that it should wait for.
         """
         first, *others = backups
         if may_wait and (host := self._host_with_head_start(first, now)):
@@ -100,8 +104,8 @@ class Turns:
         return ""
 
     def put_heartbeats(self, memory: RunMemory, alerts: Iterable[str], now: datetime, *, may_join: bool) -> None:
-        """Write this host's heartbeat to the shared repositories. Unless `may_join` is true, it is written only where
-        this host already has a heartbeat.
+        """Write this host's heartbeat to the repositories that it shares with other hosts. If `may_join` is false, only
+        existing heartbeats are updated.
         """
         sent = tuple(sorted(alerts))
 
@@ -118,14 +122,14 @@ class Turns:
         return frozenset(alert for other in living for alert in other.alerts)
 
     def silent_hosts(self, now: datetime) -> list[Heartbeat] | None:
-        """Return the last heartbeat of each host that has been silent for too long (see `_longest_silence`). Returns
-        None if this run cannot determine which hosts are silent.
+        """Return the last heartbeat of each host that has not sent one for too long (see `_longest_silence`). Returns
+        None if this run cannot determine which hosts those are.
         """
         own = [shared.own.time for shared in self._shared.values() if shared.own is not None]
         if not own:
             return [] if self._read and self._read.keys() == self._copies.keys() else None
-        # Report a host as missing only if this host was running at the time, because all hosts may have been offline
-        # together.
+        # Report another host as missing only if this host was running while the other sent no heartbeats. Otherwise,
+        # all hosts may have been offline together.
         missed = (other for other in self._newest_of_others() if max(own) - other.time > self._promised.interval / 2)
         return [other for other in missed if now - other.time > self._longest_silence(other)]
 
@@ -148,7 +152,8 @@ class Turns:
         shared = self._shared[backup.copy]
         if shared.own is None or shared.own.saved is None or now >= backup.since + backup.allowance / 3:
             return ""
-        # Consider the hosts that were active at the last backup and have not yet attempted this one.
+        # Find the other hosts that could take this backup: they were active at the time of the last backup and have not
+        # attempted this one yet.
         ready = [
             (other.saved, other.host)
             for other in shared.others.values()
@@ -158,7 +163,9 @@ class Turns:
         return "" if host == shared.host else host
 
     def _claim(self, backup: DueBackup, now: datetime) -> str:
-        """Claim `backup`. Returns the name of the host that is already taking it, or an empty string."""
+        """Claim a due backup for this host, so that the other hosts do not also take it. If another host is already
+        taking it, return that host's name. Otherwise, return an empty string.
+        """
         shared = self._shared[backup.copy]
 
         def claim(copy: RepositoryCopy) -> str:
@@ -203,6 +210,6 @@ def _read_shared(copy: RepositoryCopy) -> _Shared | None:
 
 
 def _has_failed(claim: Claim, heartbeats: Mapping[str, Heartbeat]) -> bool:
-    """Check whether the run that made `claim` finished without taking a backup."""
+    """Check whether the host that claimed the backup has since finished its run without taking one."""
     last = heartbeats.get(claim.host)
     return last is not None and last.time >= claim.time and (last.saved is None or last.saved < claim.time)

@@ -21,7 +21,9 @@ this time.
 
 
 def last_success(report: ArchiveReport) -> datetime | None:
-    """Return the last time at which this host confirmed that the repository had etcd's changes, whichever host archived them."""
+    """Return the last time at which this host confirmed that etcd's changes had reached the repository. The changes may
+    have been archived by another host.
+    """
     times = [report.until]
     if report.other_batch and report.looks and not report.is_abandoned:
         times.append(datetime.fromtimestamp(report.looks[-1][0], UTC))
@@ -39,8 +41,10 @@ def is_behind(reports: Mapping[str, ArchiveReport], now: datetime) -> bool:
 def saved_until(
     in_copies: datetime | None, reports: Mapping[str, ArchiveReport], unread: Collection[str]
 ) -> datetime | None:
-    """Return the latest time up to which changes are known to be saved. `in_copies` is the time according to the
-    repositories, excluding those in `unread`.
+    """Return the latest time up to which etcd's changes are known to be saved.
+
+    `in_copies` is that time according to the repositories that could be read. `unread` names the remaining
+    repositories, for which this host's own `reports` are used instead.
     """
     times = [in_copies]
     for name, report in reports.items():

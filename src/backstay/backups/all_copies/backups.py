@@ -100,7 +100,8 @@ def match_copies(places: Sequence[Sequence[BackupCopy]]) -> list[Backup]:
     matched: dict[tuple[str, datetime, int], list[BackupCopy]] = {}
     for copies in places:
         seen = Counter[tuple[str, datetime]]()
-        # Sort by state, because a repair reuses a marked backup's timestamp for its replacement.
+        # A repair gives a replacement backup the same timestamp as the original, which is marked for deletion. Sort by
+        # deletion state so that the retained backup is matched first.
         for copy in sorted(copies, key=lambda copy: copy.state):
             known = (time for time in _possible_times(copy) if (copy.cluster, time, 0) in matched)
             snapshot = copy.cluster, next(known, copy.time)
@@ -114,8 +115,9 @@ def match_copies(places: Sequence[Sequence[BackupCopy]]) -> list[Backup]:
 def _possible_times(copy: BackupCopy) -> Iterable[datetime]:
     """Return the times at which the snapshot for `copy` may have been taken.
 
-    A plain file's timestamp may be late by a whole number of seconds, so earlier times are included. This is done only
-    if the timestamp has a fractional part, because a match could otherwise be a coincidence.
+    If a plain file's name is already taken, its timestamp is advanced by whole seconds. The result therefore also
+    includes earlier times, in steps of one second. These are omitted if the timestamp has no fractional part, because a
+    match with another backup could then be a coincidence.
     """
     if copy.manifest is not None or not copy.time.microsecond:
         return [copy.time]
@@ -152,10 +154,11 @@ def copies_in(place: str, backups: Iterable[Backup]) -> list[BackupCopy]:
 
 
 def named_backups(backups: Sequence[Backup], word: str, now: datetime) -> list[Backup]:
-    """Return the backups whose ID, tag or time matches `word`, which may also be `latest` or `latest~N`. There is no
-    fallback to the nearest backup in time.
+    """Return the backups that match the user's `word`, which can be an ID, a tag, a time, `latest` or `latest~N`. If no
+    backup matches a time, the nearest backup is not used instead.
 
-    The ID of a deleted copy still matches the remaining copies at other destinations.
+    If a backup has been deleted from one destination, its ID there still matches the backup's copies at other
+    destinations.
     """
     if with_id := [backup for backup in backups if backup.has_id(word)]:
         return with_id
@@ -173,7 +176,9 @@ def named_backups(backups: Sequence[Backup], word: str, now: datetime) -> list[B
 
 
 def _fits(backup: Backup, beginning: str, number: str) -> bool:
-    """Check whether a copy of `backup` has the sequence number `number` in a lineage whose ID starts with `beginning`."""
+    """Check whether an abbreviated ID refers to `backup` in any repository. `beginning` is the start of the lineage ID,
+    and `number` is the backup's sequence number within that lineage.
+    """
     points = (copy.manifest for copy in backup.copies if copy.manifest is not None)
     return any(point.lineage.startswith(beginning) and str(point.sequence) == number for point in points)
 

@@ -25,7 +25,9 @@ class Protection(Enum):
 
 
 class Obstacle(NamedTuple):
-    """A protection that blocks the deletion of a backup. `until` is the expiry time of a storage lock."""
+    """Something that prevents a backup from being deleted. If it is a storage lock, `until` is the time at which the
+    lock expires.
+    """
 
     protection: Protection
     copy: BackupCopy
@@ -56,8 +58,8 @@ class Remainder(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeletionPlan:
-    """A plan for deleting `copies`, which belong to one cluster at one destination. If there are `obstacles`, the
-    remaining fields are not populated.
+    """A plan for deleting some of one cluster's backups (`copies`) from one destination. If anything prevents the
+    deletion, it is listed in `obstacles` and the remaining fields are not populated.
     """
 
     copies: Sequence[BackupCopy]
@@ -104,8 +106,8 @@ def _holds_and_locks(place: Place, copies: Sequence[BackupCopy], now: datetime) 
 def _last_good(
     place: Place, copies: Sequence[BackupCopy], kept: Sequence[BackupCopy], progress: Progress
 ) -> BackupCopy | None:
-    """Return the backup in `copies` that must be kept because no valid later backup replaces it. Returns None if all of
-    them may be deleted.
+    """Check that a valid later backup will remain if the backups in `copies` are deleted. Return None if so, or
+    otherwise the backup that must be kept.
 
     The later backup is verified now because it may become the only backup left.
     """

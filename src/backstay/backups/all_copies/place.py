@@ -86,7 +86,9 @@ class Place(Protocol):
         """Return the IDs of the later backups that depend on the data files of `copy`."""
 
     def archived_changes(self, cluster: str, without: Collection[str]) -> ArchivedChanges | None:
-        """Return the cluster's archived changes, or None if there are none. See `expected_end` for `without`."""
+        """Return the cluster's archived changes, or None if there are none. The backups in `without` are treated as
+        already deleted.
+        """
 
     def expected_end(self, ids: Collection[str], cluster: str, without: Collection[str]) -> datetime | None:
         """Estimate when retention will have deleted all backups in `ids`, assuming that those in `without` are already
@@ -94,18 +96,22 @@ class Place(Protocol):
         """
 
     def other_hosts(self, cluster: str) -> Sequence[str]:
-        """Return the other hosts that would raise a warning about a deletion mark set by this host."""
+        """Return the other hosts that would raise a warning if this host marked one of the cluster's backups for deletion."""
 
     def is_swept_by_runs(self, cluster: str) -> bool:
         """Check whether this host's scheduled runs prune the backups that are marked for deletion."""
 
     def mark(self, copies: Sequence[BackupCopy]) -> datetime:
-        """Mark `copies` for deletion if they are not already marked, and confirm the marks. Returns the time at which
-        the earliest grace period ends.
+        """Mark the backups in `copies` for deletion, unless they are already marked. Also record on this host that the
+        marks are intentional, so that it does not warn about them.
+
+        A marked backup is kept for a grace period. Returns the time at which the first of these periods ends.
         """
 
     def recallable(self) -> Collection[str]:
-        """Return the IDs of the backups whose deletion marks can be removed with `unmark`, whichever host set them."""
+        """Return the IDs of the backups that are marked for deletion but can still be kept by calling `unmark`. This
+        includes backups that other hosts have marked.
+        """
 
     def unmark(self, copies: Sequence[BackupCopy], reason: str) -> None:
         """Remove the deletion marks from `copies`."""
@@ -117,8 +123,8 @@ def kept_backups(findings: Iterable[Finding]) -> set[str]:
 
 
 def end_of_locks(store: BlobStore, names: Iterable[str]) -> datetime | None:
-    """Return the latest lock expiry time among the given files. Locks that the credentials cannot read are ignored here
-    and detected during pruning.
+    """Return the time at which the last object lock on the given files expires. If the credentials cannot read a lock,
+    it is ignored here, and pruning detects it later.
     """
     ends = []
     for name in names:

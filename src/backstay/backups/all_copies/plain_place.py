@@ -32,8 +32,8 @@ from backstay.telemetry import Progress
 
 @dataclass(frozen=True, kw_only=True)
 class PlainPlace:
-    """An open plain-file destination. Files of clusters that are not in backstay.toml are ignored, because no scheduled
-    run on this host would delete them.
+    """An open destination for plain snapshot files. Files that belong to clusters not listed in backstay.toml are
+    ignored, because no scheduled run on this host would delete them.
     """
 
     name: str
@@ -55,8 +55,8 @@ class PlainPlace:
         return LastBackups(self.state_directory, cluster, self.destination.store.location, LocalDisk())
 
     def require_present(self, clusters: Iterable[str]) -> None:
-        """Raise `StorageAbsent` if the backup files of `clusters` have disappeared, because they may still exist on a
-        share that is not mounted.
+        """Raise `StorageAbsent` if the backup files of `clusters` have disappeared. The files cannot be assumed to be
+        deleted, because the disk or network share may just not be mounted.
         """
         store = self.destination.store
         names = [blob.name for blob in store.list(PREFIX)]
@@ -160,11 +160,12 @@ class PlainPlace:
         examined = examine(self.destination, Origin(name=cluster)).backups
         files = [held.file for held in examined if held.file.name not in without]
         expired = expiry_of_files(ids, files, rules.retention, rules.next_backup, self.now)
-        # Use the next scheduled run after the expiry time, because runs start slightly late.
+        # Scheduled runs start slightly late, so report the next run after the expiry time instead of the expiry time
+        # itself.
         return None if expired is None else rules.next_backup(expired)
 
     def other_hosts(self, cluster: str) -> Sequence[str]:
-        """Return no hosts, because other hosts ignore this host's deletion marks on plain files."""
+        """Return an empty sequence. When this host marks plain snapshot files for deletion, the other hosts ignore the marks."""
         return ()
 
     def is_swept_by_runs(self, cluster: str) -> bool:

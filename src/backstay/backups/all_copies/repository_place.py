@@ -46,8 +46,10 @@ lazy from backstay.repository.points.extra_backups import extra_backups
 lazy from backstay.snapshot.verification_level import Level
 
 _RUN_TAKES = timedelta(minutes=1)
-"""A margin for estimating when a marked backup is deleted. A scheduled run marks backups only after taking its own
-backup. The grace period may therefore not be over yet when another run starts exactly one day later.
+"""The margin to add when estimating when a backup that is marked for deletion will be deleted.
+
+A scheduled run takes its own backup before it marks old ones, so the grace period begins slightly after the run starts.
+When another run starts exactly one day later, the grace period may not be over yet.
 """
 
 
@@ -107,7 +109,8 @@ class RepositoryPlace:
     def _facts(self, point: Manifest, state: State) -> PointFacts | None:
         if state is State.KEPT:
             return readable_facts(self.repository, point)
-        # A repair marks unrecoverable backups for deletion, so a marked backup may be corrupt.
+        # Tolerate corruption in a backup that is marked for deletion, because `backstay repair` marks the backups that
+        # it cannot recover.
         with suppress(*DAMAGE):
             return readable_facts(self.repository, point) if state is State.MARKED else None
         return None
@@ -201,8 +204,8 @@ class RepositoryPlace:
         if rules is None or backups_end is None:
             return ArchivedChanges(until=None)
         old_enough = max(batch.modified for batch in batches) + BATCH_AGE
-        # Pruning deletes archive batches only if their backup has already been deleted, so the batches are deleted one
-        # scheduled run later than the backup.
+        # Archive batches are pruned only after the backup that they follow has been deleted. They are therefore deleted
+        # one scheduled run later than that backup.
         return ArchivedChanges(until=rules.next_backup(max(backups_end, old_enough)))
 
     def expected_end(self, ids: Collection[str], cluster: str, without: Collection[str]) -> datetime | None:
@@ -232,7 +235,8 @@ class RepositoryPlace:
         return rules is not None and rules.maintain and bool(self.state.lineage(cluster))
 
     def mark(self, copies: Sequence[BackupCopy]) -> datetime:
-        # Fail early if confirmations cannot be saved, because this host would warn about an unconfirmed deletion mark.
+        # This host records each deletion that it requests, and warns about any backup that is marked for deletion
+        # without such a record. Check that the record can be saved before marking any backups.
         confirm_marks(self.state.host_directory, ())
         points = [_point(copy) for copy in copies]
         marks = mark_by_hand(self.repository, self.catalogue, points, self.state.maintaining_key(), now=self.now)

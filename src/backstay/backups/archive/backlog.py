@@ -32,8 +32,8 @@ _log = logging.getLogger(__name__)
 _REVISION_COST = 2048
 """The approximate cost to etcd of sending one revision to a watch, expressed in equivalent bytes of snapshot."""
 _COMPARISON_COST = 128
-"""The cost of matching one revision against one watch, in equivalent bytes of snapshot. etcd does this for every pair
-while blocking writes.
+"""The cost to etcd of matching one revision against one watch, expressed as the number of snapshot bytes that cost the
+same to send. etcd matches every revision against every watch, and blocks writes while it does so.
 """
 _AVOIDED_SECONDS = 600.0
 """How long to use watches instead of snapshots after a snapshot has failed or was too slow."""
@@ -114,7 +114,8 @@ class SharedSnapshot:
             with ExitStack() as on_failure:
                 file = on_failure.enter_context(_saved(client, self._scratch))
                 store = on_failure.enter_context(open_nameless(file.fileno()))
-                # A load balancer picked a different member, or the database file was replaced.
+                # The snapshot can be older than expected if a load balancer picked a different member or the database
+                # file was replaced.
                 if store.revision < newest:
                     raise errors.SnapshotInvalid("etcd sent a snapshot that is missing its latest writes")
                 on_failure.pop_all()
@@ -126,8 +127,10 @@ class SharedSnapshot:
 
 
 def _saved(client: Client, scratch: Path) -> NamelessFile:
-    """Download a snapshot and verify its SHA-256 checksum. The snapshot is not compared with HashKV, because that
-    request would block writes and data from a watch is not checked that way either.
+    """Download a snapshot and verify its SHA-256 checksum.
+
+    The snapshot is not compared with etcd's HashKV, because a HashKV request would block writes. Changes that are
+    archived from a watch are not compared with HashKV either.
     """
     with translated(scratch), ExitStack() as on_failure:
         nameless = on_failure.enter_context(NamelessFile(scratch))
@@ -152,7 +155,7 @@ def _portions_of(store: OpenedStore, start: int) -> Iterator[Portion]:
             records = []
             size = 0
             store.release()  # Release the mapped pages, which would otherwise accumulate for each reader.
-        # Skip records without a key, which only bump the revision and are not sent to watches.
+        # Skip records without a key. They exist only to bump the revision, and etcd does not send them to watchers.
         if key := mvcc.decode_key_value(value).key:
             main, sub, is_deletion = mvcc.decode_revision(element)
             records.append(StoredRecord(key, main, sub, is_deletion, value))

@@ -30,8 +30,8 @@ _LEFT_BY_PRUNING = 3
 
 @dataclass(slots=True)
 class Tail:
-    """The buffered key-value records that follow the last archive batch. That batch ends at revision `cut`, and
-    `before` is its SHA-256.
+    """The buffered key-value records that have not been written to an archive batch yet. `cut` is the revision at which
+    the previous batch ends, and `before` is that batch's SHA-256.
     """
 
     root: Root
@@ -39,7 +39,9 @@ class Tail:
     cut: int
     before: str = ""
     batches: int = 0
-    """The number of archive batches written since the root backup. It determines the number in the next batch's name."""
+    """The number of archive batches written since the backup from which archiving started (`root`). It determines the
+    number in the next batch's name.
+    """
     records: list[StoredRecord] = field(default_factory=list)
     seconds: list[Pair] = field(default_factory=list)
     leases: dict[int, int] = field(default_factory=dict)
@@ -97,16 +99,16 @@ class Cutter:
         """The time up to which the archive batches contain every change, or None until this process has written a batch."""
 
     def last(self) -> Tail | None:
-        """Return an empty `Tail` positioned after the last archive batch, or after the last backup if it has no
-        batches. Returns None if this host has no backup.
+        """Return an empty record buffer (`Tail`) positioned where archiving should continue. This is after the last
+        archive batch, or after the last backup if no batch follows it. Return None if this host has no backup.
         """
         roots = read_roots(self._spool.directory)
         if not roots:
             return None
         tail = self._after(roots[-1])
-        # The previous process may have exited before rebasing its newest batches onto the newest backup. If it had
-        # already rebased some of them, rebasing again would create a second chain of batches, so the remaining changes
-        # are read from etcd instead.
+        # After a backup, the newest archive batches are rebased so that they follow it. The previous process may have
+        # exited before doing this, so do it now. If that process had already rebased some batches, a second attempt
+        # would create a second chain of batches. In that case, the remaining changes are read from etcd instead.
         unmoved = [] if tail.batches else roots[:-1]
         for older in (self._after(root) for root in unmoved if root.lineage == tail.root.lineage):
             if older.cut > tail.cut:
@@ -133,22 +135,24 @@ class Cutter:
         self._spool.remove(sent[:-_LEFT_BY_PRUNING])
 
     def has_newer_root(self, tail: Tail) -> bool:
-        """Check whether this host has taken a newer backup than the one on which `tail` is based."""
+        """Check whether this host has taken another backup since the one that the archived changes in `tail` build on."""
         return newest_root(self._spool.directory) not in (None, tail.root)
 
     def forget_overtaken(self, tail: Tail) -> None:
-        """Remove the uploaded batches of `tail` from the spool if a newer backup covers all of them."""
+        """Remove archive batches from the local spool once they are no longer needed. The uploaded batches in the chain
+        that `tail` continues are removed if a newer backup covers all of them.
+        """
         root = newest_root(self._spool.directory)
         if root is not None and root != tail.root and tail.cut <= root.end.revision:
             self._forget(root)
 
     def rebased(self, tail: Tail) -> Tail:
-        """Rebase `tail` onto this host's newest backup. Returns `tail` unchanged if it has not yet reached that
-        backup's revision.
+        """Make the archive continue from this host's newest backup, and return the new tail (the buffer of records that
+        follow the last batch). If `tail` has not yet reached that backup's revision, it is returned unchanged.
 
-        Records newer than the backup are rewritten as the first batches after it. This is not possible if the spool no
-        longer has all of the records, or if a record uses an encryption key that the backup does not list. In that
-        case, the new tail starts at the backup, and the records are read from etcd and checked again.
+        Records that are newer than the backup are rewritten as the first batches after it. This requires that the local
+        spool still has all of them, and that the backup lists every encryption key that they use. Otherwise, the new
+        tail starts at the backup, and the records are read from etcd and checked again.
 
         Raises `OtherHistoryError` if the spooled records contradict the backup.
         """
@@ -169,8 +173,8 @@ class Cutter:
         return new
 
     def follow_trust(self, tail: Tail | None) -> None:
-        """Rewrite the batches that have not been uploaded with the current keys if the repository's trust document has
-        changed.
+        """Apply any change to the repository's trust document (its list of trusted hosts and recipients). If the
+        document has changed, the archive batches that are still waiting for upload are rewritten with the current keys.
 
         Raises `WriterRevoked` or `SigningKeyInvalid` if the repository does not trust this host's signing key.
         """
@@ -208,7 +212,9 @@ class Cutter:
         self._spool.remove(replaced[::-1])
 
     def _after(self, root: Root) -> Tail:
-        """Return an empty `Tail` positioned after the last readable archive batch that follows the backup `root`."""
+        """Return an empty buffer (`Tail`) from which archiving can continue. It starts after the last readable batch
+        that was archived since the backup `root`.
+        """
         chain = list(self._spool.chain(root.lineage, root.sequence, root.end.revision))
         while (last := next((entry for entry in reversed(chain) if entry.start < entry.end), None)) is not None:
             if self._spool.is_intact(last):
@@ -222,8 +228,9 @@ class Cutter:
         return Tail(root, end, end.revision, chain[-1].sha256, _number_of(chain[0], {}) - 1 + len(chain))
 
     def _moved(self, entries: Iterable[Entry], old: Root, root: Root) -> Tail | None:
-        """Return a new tail based on `root` that contains the newer records from `entries`, reading one batch at a
-        time. Returns None if a record uses an encryption key that `root` does not list.
+        """Copy the records that are newer than the backup `root` from the spooled batches `entries` into a new tail,
+        and return that tail. The batches are read one at a time. Return None if a record uses an encryption key that
+        the backup does not list.
         """
         at = root.end.revision
         new = Tail(root, root.end, at)
@@ -263,18 +270,20 @@ class Cutter:
             return written.sha256
 
     def _sealing(self) -> tuple[Sealing, int]:
-        """Return the current encryption and signing keys, and the number of the trust document under which the
-        encryption key was created.
+        """Return the current encryption and signing keys. Also return the version number of the trust document (the
+        list of trusted hosts and recipients) that was current when the encryption key was created.
         """
-        while True:  # Retry if the uploader loads a new trust document in the meantime.
+        while True:  # Retry if the uploader loads a new trust document while the key is being obtained.
             trust = self._repository.trust.number
             epoch = self._state.archive_epoch(self._repository, self._cluster, self._clock.now(), self._entropy)
             if trust == self._repository.trust.number:
                 return Sealing(self._repository.id, epoch, self._state.signing_key()), trust
 
     def _forget(self, root: Root) -> None:
-        """Remove the spool's records of backups that are older than `root`. Also remove the batches that are not based
-        on `root`, unless they are still waiting to be uploaded.
+        """Clean up the local spool now that archiving continues from the backup `root`.
+
+        This removes the records of older backups. It also removes the batches that follow any other backup, unless they
+        are still waiting to be uploaded.
         """
         old = (entry for entry in self._spool.entries() if (entry.lineage, entry.root) != (root.lineage, root.sequence))
         waiting = {entry.name for entry in self._sender.waiting()}

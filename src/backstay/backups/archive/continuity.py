@@ -15,17 +15,17 @@ class HistoryEndsError(Exception):
 
 
 class OtherHistoryError(HistoryEndsError):
-    """Raised when etcd's revision history has diverged from the change archive because etcd was restored or lost
-    writes. The next backup starts a new lineage.
+    """Raised when etcd's revision history no longer matches the change archive, because etcd was restored or lost
+    writes. The next backup starts a new chain of backups (a lineage).
     """
 
 
 class ForkError(HistoryEndsError):
-    """Raised when the repository contains archive batches that the local spool does not continue, because the host was
-    reverted or lost its spool.
+    """Raised when the repository contains archived changes that this host has no record of. This happens if the host
+    was reverted to an earlier state or lost its spool (the local directory of archive batches).
 
-    This does not necessarily mean that etcd lost data. The next backup checks that by comparing its snapshot with these
-    batches.
+    It does not necessarily mean that etcd lost data. To find out, the next backup compares its snapshot with those
+    archived changes.
     """
 
     def __init__(self) -> None:
@@ -44,8 +44,8 @@ def require_reached(newest: int, end: End) -> None:
 
 
 def require_same(sent: Sequence[StoredRecord], end: End) -> None:
-    """Raise `OtherHistoryError` unless the records that etcd `sent` match the archived records of `end`, allowing for
-    records removed by compaction.
+    """Check that etcd still has the same records for the last archived revision (`end`), and raise `OtherHistoryError`
+    if not. `sent` contains the records that etcd returned. Records that compaction has removed may be missing.
     """
     if (not sent and not end.is_deletion) or not end.hashes.issuperset(map(hash_of, sent)):
         raise OtherHistoryError(

@@ -55,7 +55,9 @@ class State(Enum):
 
 @dataclass(frozen=True, slots=True)
 class FollowerStatus:
-    """The progress of the archive follower. All changes up to the time `known` have been read, but not necessarily stored."""
+    """The progress of continuous archiving. `known` is the time up to which every change has been read from etcd. Some
+    of those changes may not have been stored yet.
+    """
 
     state: State
     revision: int
@@ -69,16 +71,16 @@ class FollowerStatus:
     waiting_bytes: int
     problem: errors.BackstayError | None
     resent: int = 0
-    """The number of files that this follower uploaded again because the storage had lost or truncated them."""
+    """The number of files that the archiver had to upload again because the storage had lost or truncated them."""
     batches: int = 0
     """The number of archive batches since the last backup."""
 
 
 class Follower:
-    """The follower that archives one cluster's changes to one repository.
+    """A worker that follows the changes in one cluster and archives them to one repository.
 
-    `make_backup` backs up the cluster to that repository. Its argument is the reason for starting a new backup lineage,
-    or an empty string to continue the current one.
+    It calls `make_backup` to back up the cluster to that repository. The argument is the reason for starting a new
+    chain of backups (a lineage), or an empty string to continue the current chain.
     """
 
     def __init__(
@@ -172,8 +174,8 @@ class Follower:
         """Archive all changes up to now, or as many as can be read within `seconds`. No batch is written if nothing has
         changed.
 
-        Each of the `attempts` uses a different member. Raises `HistoryEndsError` instead of taking a backup if one is
-        needed.
+        Each attempt to read the changes uses a different member. This method never takes a backup: if archiving cannot
+        continue without one, it raises `HistoryEndsError`.
         """
         self._tail = self._resume()
         if sum(entry.size for entry in self._sender.waiting()) > self._intervals.batch_bytes:
@@ -196,7 +198,8 @@ class Follower:
             self._cutter.prune(self._tail)
 
     def check_history(self, seconds: float) -> None:
-        """Check that etcd's revision history continues this host's change archive, without archiving new changes.
+        """Check that etcd's revision history continues from the end of this host's change archive. No new changes are
+        archived.
 
         Raises `HistoryEndsError` if a new backup is needed, and `MemberLags` if the check takes longer than `seconds`.
         etcd errors are propagated.
@@ -204,8 +207,8 @@ class Follower:
         self._members.require_continued(self._resume().end, seconds)
 
     def _resume(self) -> Tail:
-        """Upload the batches left by earlier runs and return the `Tail` that follows them. Raises `HistoryEndsError` if
-        archiving cannot continue.
+        """Upload the archive batches left by earlier runs. Return the `Tail`, which buffers the records that follow the
+        last batch. Raises `HistoryEndsError` if archiving cannot continue.
         """
         tail = self._cutter.last()
         if tail is None:

@@ -1,9 +1,12 @@
-"""Detect changes that etcd has lost by comparing a new backup with the changes that this host archived since its last
-backup.
+"""Detect whether etcd has lost recent changes. The changes that this host has archived since its last backup are
+compared with a new backup.
 
-Archive batches are read from both the spool and the repository, because the spool may have been reverted along with
-etcd. The last batch is normally sufficient. If etcd has compacted that batch's revisions, all batches are compared with
-the keys in the snapshot. If a loss is found, `history.break_check` puts the last backup on hold.
+The archived changes are stored in batch files. These are read from the repository as well as from the local spool
+directory, because the spool may have been reverted along with etcd.
+
+Comparing the last batch is normally sufficient. If etcd has already compacted that batch's revisions, all batches are
+compared with the keys in the snapshot. If changes are missing, `history.break_check` puts the last backup on hold to
+protect it from deletion.
 """
 
 import logging
@@ -77,7 +80,8 @@ class OwnBatches:
         """
         reads = [partial(self._read, name) for name in sorted(self._openers, key=_number_of, reverse=True)]
         at_once = min(self._repository.store.features().reads_at_once, _MOST_AT_ONCE)
-        # Read the newest batch on its own first, because it is usually conclusive.
+        # The newest batch is usually enough to tell whether changes were lost, so read it before prefetching the
+        # others.
         for calls in (reads[:1], ahead(reads[1:], at_once)):
             for call in calls:
                 try:
@@ -104,7 +108,7 @@ class OwnBatches:
         trust = self._repository.trust
         writer = trust.writer(batch.notes.writer)
         own = trust.writer(self._state.signing_key().public)
-        # Compare labels because the signing key may have been rotated.
+        # Identify this host by its label instead of its signing key, because the key may have been rotated.
         is_own = writer is not None and own is not None and writer.label == own.label
         return batch if is_own and batch.notes.root == self._root[1] else None
 
@@ -123,11 +127,11 @@ def find_lost_changes(
     differs: str,
     needs_user_keys: bool,
 ) -> str:
-    """Describe the evidence that etcd, as captured in `snapshot`, has lost changes contained in `batches`. Returns an
-    empty string if there is none.
+    """Check whether etcd has lost changes that were already archived, by comparing its `snapshot` with the archive
+    `batches`. Return a description of the evidence, or an empty string if there is none.
 
-    `differs` is any evidence that the archive follower has already found. If `needs_user_keys` is true, the loss is
-    ignored when all archived keys were written by the control plane.
+    `differs` is any evidence that was already found during archiving. If `needs_user_keys` is true, a loss is reported
+    only if the archive contains keys that the control plane did not write.
     """
     if needs_user_keys and not any(_has_user_keys(changes.records) for changes in batches.newest_first()):
         return ""
@@ -137,7 +141,8 @@ def find_lost_changes(
         if evidence := differs or comparison.contradiction(*changes):
             return evidence
         if changes.end > reached:
-            # Archiving may have continued after the snapshot was taken, so check against the running etcd.
+            # The archive can be ahead of the snapshot without any data loss, because archiving may have continued after
+            # the snapshot was taken. Compare with the running etcd's revision instead.
             if (newest := newest_revision()) is not None and newest < changes.end:
                 return f"the change archive contains changes up to revision {changes.end}, but etcd is only at revision {newest}"
             reached = changes.end

@@ -38,8 +38,8 @@ because etcd reads the whole backlog before it sends anything.
 
 
 class Changes(NamedTuple):
-    """The records of one or more complete revisions, in order. `seconds` contains the (second, revision) samples up to
-    the last of these revisions.
+    """The records of one or more complete revisions, in order. `seconds` contains (time in seconds, revision) pairs
+    that show when etcd was at each sampled revision, up to the last revision in `records`.
     """
 
     records: Sequence[StoredRecord]
@@ -68,18 +68,23 @@ class Members(Closing):
         self._client: Client | None = None
         self._seconds: Seconds | None = None
         self._notes = deque[Pair](maxlen=MOST_NOTES)
-        """The (second, revision) samples for revisions that the watch has not reached yet."""
+        """Samples of etcd's revision at a given second, as (second, revision) pairs. Only samples of revisions that the
+        watch has not reached yet are kept here.
+        """
         self._watch: Watch | None = None
         self._end: End | None = None
-        """The last revision received from the watch, or None until the watch has been verified to continue the archive."""
+        """The last revision received from the watch. It is None until the watch's events have been verified to follow
+        on from the archived changes.
+        """
         self._opened_at = 0
         """etcd's current revision at the time the watch was opened."""
         self._heard = (0, 0.0)
         """The number of watch responses received, and the time at which the wait for the next one began."""
 
     def read(self, end: End, seconds: float) -> Changes | None:
-        """Return the changes after `end` that arrive within `seconds`, up to a few MiB. Returns None until etcd's
-        history has been verified to continue the archive.
+        """Read the next changes to archive, starting after the last archived position (`end`). Return the changes that
+        arrive within `seconds`, up to a few MiB. Return None as long as it has not been verified that etcd's history
+        follows on from the archive.
 
         Raises `HistoryEndsError` if etcd's history has diverged or `end` has been compacted, and `MemberLags` if the
         member does not send its changes in time. `EventsWrong` and client errors are propagated.
@@ -174,12 +179,14 @@ class Members(Closing):
             watch.end(noting.problem)
         if watch.problem is not None:
             return Changes(records, ()) if records else None
-        # Some etcd releases send no event for a deletion that has been compacted. In that case, the next backup
-        # verifies the history instead.
+        # The history is normally verified when etcd resends the last known revision. If that revision was a deletion
+        # and has been compacted, some etcd releases send no event. The next backup then verifies the history instead.
         is_proven = self._end is not None or (end.is_deletion and self._opened_at == end.revision)
         reached = max(watch.taken, end.revision) if is_proven else watch.taken
         if was_proven and any(revision < end.revision for _, revision in notes):
-            self.close()  # The watch and the linearizable reads disagree, so reconnect and verify the history again.
+            # A linearizable read returned a lower revision than the history already verified. Reconnect and verify the
+            # history again.
+            self.close()
             return Changes(records, ())
         self._check_silence(watch, reached, max(noting.newest, end.revision))
         if not is_proven:
@@ -194,8 +201,8 @@ class Members(Closing):
         return taken
 
     def _after(self, end: End, records: list[StoredRecord], last: int) -> list[StoredRecord]:
-        """Return the records that are newer than `end`. Raises `OtherHistoryError` if the records of revision `end`
-        differ from the archived ones.
+        """Return the records that are newer than `end`, the last archived revision. Raises `OtherHistoryError` if
+        etcd's records for that revision differ from the archived records.
         """
         if self._end is None and last >= end.revision:
             require_same([record for record in records if record.main == end.revision], end)
@@ -206,7 +213,9 @@ class Members(Closing):
         return records
 
     def _check_silence(self, watch: Watch, reached: int, newest: int) -> None:
-        """Close the watch if it has stalled at revision `reached` although etcd is already at revision `newest`."""
+        """Close the watch if it has stalled. `reached` is the last revision that it delivered, and `newest` is etcd's
+        current revision.
+        """
         now, (responses, since) = self._clock.monotonic(), self._heard
         timeout = min(self._timeout_seconds + (newest - reached) // _REVISIONS_A_SECOND, _MAX_WAIT_SECONDS)
         if reached >= newest or watch.responses != responses:
@@ -220,8 +229,10 @@ class Members(Closing):
             self._timeout_seconds = min(2 * self._timeout_seconds, _MAX_WAIT_SECONDS)
 
     def _open(self, start: int, *, follows_snapshot: bool = False) -> Watch:
-        """Start reading at revision `start`, from a snapshot if that is cheaper than a watch. A snapshot is always
-        followed by a watch, so that an unhelpful snapshot is not downloaded repeatedly.
+        """Start reading changes at revision `start`, from a snapshot if that is cheaper than a watch.
+
+        After a snapshot, the next read always uses a watch. Otherwise, a snapshot that did not help could be downloaded
+        again and again.
         """
         self._close_watch()
         client = self._connected()

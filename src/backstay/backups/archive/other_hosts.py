@@ -1,8 +1,9 @@
-"""Detect whether another host is archiving, using only the names of its batches. No decryption key is needed.
+"""Detect whether another host is archiving changes. Only the names of its archive batches are read, so no decryption
+key is needed.
 
-If several hosts back up a cluster, archiving is left to the host whose batches are based on the latest backup. The
-other hosts stop only when they see one of those batches, so a backup taken from a laptop or by an older release does
-not interrupt archiving.
+If several hosts back up a cluster, archiving is left to the host whose batches follow on from the latest backup. The
+other hosts keep archiving until they see such a batch. A new backup alone does not stop them, so a backup taken from a
+laptop or by an older release does not interrupt archiving.
 """
 
 from backstay.backups.archive.root_backup import Root
@@ -14,10 +15,10 @@ _NO_HASH = "0" * 64
 
 
 def last_batch_after(store: BlobStore, root: Root, known: str) -> str:
-    """Return the name of the last archive batch that is based on a newer backup than `root`, or an empty string if
-    there is none.
+    """Look for archive batches that are based on a newer backup than `root`. Return the name of the last such batch, or
+    an empty string if there is none.
 
-    Pass the previous result as `known` to shorten the listing. Storage errors are propagated.
+    Pass the previous result as `known` so that fewer objects have to be listed. Storage errors are propagated.
     """
     prefix = f"{object_names.RUNS}{root.lineage}/log/"
     first = object_names.batch(BatchName(root.lineage, root.sequence + 1, 0, 0), _NO_HASH)

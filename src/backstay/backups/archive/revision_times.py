@@ -19,10 +19,11 @@ MOST_NOTES = 86_400
 
 
 def note(newest_revision: Callable[[], int], clock: Clock, known: int) -> tuple[int | None, int]:
-    """Read etcd's current revision and return it as (second, revision). `known` is the revision from the previous read.
+    """Read etcd's current revision and return (Unix time in whole seconds, revision). `known` is the revision from the
+    previous read.
 
-    The second is None if the revision has changed and the read crossed a second boundary, because the revision could
-    then belong to either second.
+    The time is None if the revision has changed and the clock moved on to the next second during the read. The new
+    revision could then belong to either second.
     """
     second = int(clock.now().timestamp())
     revision = newest_revision()
@@ -71,7 +72,7 @@ class Seconds(Closing):
                     last = (second, self.newest)
                     self._notes.append(last)
             now = self._clock.now().timestamp()
-            # If a new second has already begun, sample again almost immediately. The short pause lets `take` acquire
-            # the lock.
+            # If the next second has already begun, take the next sample almost immediately. A short pause is still
+            # needed so that a thread calling `take` can acquire the lock.
             pause = self._every_seconds - now % self._every_seconds if second == int(now) else self._every_seconds / 50
             self._is_closed.wait(pause)

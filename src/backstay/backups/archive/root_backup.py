@@ -3,11 +3,11 @@ takes becomes the new root.
 
     STATE/<repository>/archive-<cluster>/root-<lineage>-<sequence>     JSON: number, revision, record hashes
 
-This file is written after each backup if the directory exists. It lets the follower detect backups taken by other
-processes and compare its records with them. The file does not contain etcd keys or values.
+This file is written after each backup if the directory exists. The archiver reads it to detect a backup that another
+process has taken, and to compare the archived records with that backup. The file does not contain etcd keys or values.
 
-Within a lineage (a chain of backups), roots are ordered by sequence number. Lineages are ordered by `number`, which
-increases with each new file.
+Within a lineage (a chain of backups), the root with the higher sequence number is newer. Different lineages are ordered
+by the `number` field, which increases with each new file.
 """
 
 import contextlib
@@ -40,7 +40,9 @@ class End(NamedTuple):
 
 
 def end_of(revision: int, records: Iterable[StoredRecord]) -> End:
-    """Build the `End` for a history whose last revision is `revision`. `records` must include all records of that revision."""
+    """Summarise the last revision of a history, including a hash of each of its records. `records` must include all
+    records of `revision`.
+    """
     # Skip records without a key, which only bump the revision and are not sent to watches.
     last = [record for record in records if record.main == revision and record.key]
     is_deleted = {record.key: record.tombstone for record in sorted(last, key=lambda record: record.sub)}
@@ -60,7 +62,9 @@ class Root:
     sequence: int
     end: End
     keys: frozenset[str] | None = None
-    """The names of the encryption keys that the backup lists, or None if the root file was written by an earlier version."""
+    """The names of the encryption keys that the backup lists, or None if an earlier backstay version wrote this local
+    record of the backup.
+    """
 
 
 def archive_directory(state: Path, cluster: str) -> Path:
@@ -69,8 +73,8 @@ def archive_directory(state: Path, cluster: str) -> Path:
 
 
 def expect_archive(state: Path, cluster: str) -> None:
-    """Create the archive directory so that the next backup is recorded as a root. Archiving can then start from that
-    backup without taking another one.
+    """Prepare for archiving by creating the archive directory. While it exists, each new backup is recorded as the
+    starting point (root) of the change archive, so archiving can start from the next backup without taking another one.
     """
     with contextlib.suppress(OSError):
         archive_directory(state, cluster).mkdir(mode=0o700, exist_ok=True)
@@ -85,10 +89,11 @@ def put_root(
     records: Iterable[StoredRecord],
     keys: Iterable[str] = (),
 ) -> None:
-    """Record a backup as the root for subsequent archive batches. Does nothing if this host has no archive directory.
+    """Record the backup on which subsequent archive batches are based. Do nothing if this host has no archive
+    directory.
 
-    `records` must include the records of the last revision. `keys` are the names of the embedded server's encryption
-    keys.
+    `records` must include the records of the backup's last revision. `keys` are the names of the embedded server's
+    encryption keys.
     """
     if not file_status.is_dir(directory):
         return
@@ -105,20 +110,21 @@ def put_root(
 
 
 def read_roots(directory: Path) -> list[Root]:
-    """Return all root backups, oldest first. Unreadable files are ignored."""
+    """Return the backups on which archive batches are based, oldest first. Unreadable files are ignored."""
     files = list(_files(directory))
-    # Files written by version 0.2 have no number, so their lineages are ordered by modification time.
+    # Version 0.2 did not number these files, so backup chains (lineages) from that version are ordered by file
+    # modification time.
     lineages = {file.root.lineage: file[:2] for file in sorted(files, key=lambda file: file[:2])}
     return sorted((file.root for file in files), key=lambda root: (lineages[root.lineage], root.lineage, root.sequence))
 
 
 def newest_root(directory: Path) -> Root | None:
-    """Return the `Root` for this host's most recent backup, or None if there is none."""
+    """Return the record of this host's most recent backup, on which new archive batches are based, or None if there is none."""
     return next(reversed(read_roots(directory)), None)
 
 
 def forget_roots_before(directory: Path, root: Root) -> None:
-    """Remove the files of the root backups that are older than `root`."""
+    """Remove the state files of the backups older than `root` on which this host's archive batches were previously based."""
     roots = read_roots(directory)
     with translated(directory):
         for old in roots[: roots.index(root)] if root in roots else ():

@@ -45,13 +45,17 @@ def is_history_saved(
             _log.info("ignoring saved revision %d: %s", end.revision, describe_failure(problem))
             continue
         except HistoryEndsError:
-            pass  # etcd has already compacted past `revision`, so there is nothing left to lose.
+            # etcd has already compacted past `revision`, so it no longer has any history up to that revision that
+            # could be lost.
+            pass
         return True
     return False
 
 
 def _saved_ends(writer: WriterState, cluster: str, uploaded: Collection[int]) -> Iterator[End]:
-    """Yield the last revision of the newest backup, and of each spooled batch that ends at one of the `uploaded` revisions."""
+    """Yield the points up to which etcd's history is known to be saved: the end of the newest backup, and the end of
+    each locally stored archive batch whose last revision is in `uploaded`.
+    """
     with suppress(OSError, errors.BackstayError):
         for parent in (writer.directory, *file_status.glob(writer.directory, "copies/*")):
             directory = archive_directory(parent, cluster)

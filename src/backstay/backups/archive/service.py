@@ -47,8 +47,8 @@ _ONE_BATCH = Intervals(poll=0.02, batch=3600.0, batch_bytes=8 << 20)
 
 @dataclass(frozen=True, slots=True)
 class ArchiveJob:
-    """The configuration for archiving one cluster to one repository. `opened` opens the repository, and `state_of`
-    returns this host's state for it.
+    """The configuration for archiving one cluster's changes to one repository. `opened` is a callback that opens the
+    repository, and `state_of` is a callback that returns this host's local state for that repository.
     """
 
     settings: BackupSettings
@@ -59,7 +59,7 @@ class ArchiveJob:
     intervals: Intervals | None = None
     state_directory: Path | None = None
     snapshot: SharedSnapshot | None = None
-    """The backlog snapshot shared with the cluster's other archive jobs."""
+    """The snapshot from which a long backlog of changes is read. It is shared with the cluster's other archive jobs."""
     retention: Policy | None = None
     """The retention policy, used to estimate the disk space to reserve for scheduled backups, which take priority over
     archiving.
@@ -78,10 +78,11 @@ def keep_archive(
 ) -> None:
     """Archive the cluster's changes until `is_stopped` returns true.
 
-    `report` is called with each status update. `backed_up` is called with the ID of each backup that was taken because
-    archiving could not continue. If `began` is given, it is called instead for the archive's initial backup.
+    `report` is called with each status update. Whenever archiving cannot continue, a new backup is taken and
+    `backed_up` is called with its ID. For the archive's initial backup, `began` is called instead, if it is given.
 
-    Errors from first opening the repository, and from this host's signing key or state, are propagated.
+    Errors are propagated if the repository cannot be opened the first time, or if they concern this host's signing key
+    or local state.
     """
     intervals = job.intervals or Intervals()
     snapshot = job.snapshot or SharedSnapshot(job.scratch)
@@ -104,8 +105,8 @@ def timer_follower(
     spill: Path,
     snapshot: SharedSnapshot,
 ) -> Iterator[Follower]:
-    """Open an archive follower for a single timer run. This follower does not take backups. Propagates errors from
-    `opened_follower` and `trusted_key`.
+    """Open the component that archives etcd's changes (the follower) for a single timer run. In this mode, it does not
+    take backups. Errors from `opened_follower` and `trusted_key` are propagated.
     """
     trusted_key(repository, state)
     with (
@@ -128,7 +129,7 @@ def timer_follower(
 
 @dataclass(frozen=True, slots=True)
 class _Backups:
-    """A helper that takes and reports the backups required by one change archive."""
+    """A helper that takes the backups that one change archive needs, and reports each of them."""
 
     job: ArchiveJob
     repository: Repository
@@ -139,7 +140,7 @@ class _Backups:
     began: Callable[[str], None] | None
 
     def make_base(self, differs: str) -> None:
-        """Take a base backup for the archive while the follower is paused."""
+        """Take the backup from which the change archive will continue. Archiving is paused in the meantime."""
         is_first = newest_root(archive_directory(self.state.directory, self.job.settings.cluster)) is None
         made = self._make(BackupOptions(differs=differs, waits_for_archive=False))
         (self.began if is_first and self.began else self.backed_up)(made)
@@ -147,7 +148,8 @@ class _Backups:
     def make_beside(self, follower: Follower) -> None:
         """Take a backup while `follower` keeps running. The backup incorporates the follower's archive batches."""
         if follower.has_lost_batch():
-            # Start a new daily key, because the lost file may be a key slot that the last backup also needs.
+            # Start a new daily encryption key. The lost file may be the stored copy of the current key (a key slot),
+            # which the last backup also needs.
             self.state.end_epoch()
             self.backed_up(self._make(BackupOptions(full_because="an archive file is missing from the storage")))
         else:
@@ -187,8 +189,10 @@ def _follow(
         require_spare_room(repository, lineage, job.retention, configured=job.settings.locations)
 
     def is_backup_due() -> bool:
-        """Check whether a background backup is due. The encryption key files are checked for changes once per batch
-        interval, because archived changes must not depend on keys that have not been backed up.
+        """Check whether a background backup is due.
+
+        A change to the encryption key files also makes a backup due, because archived changes must not depend on keys
+        that have not been backed up. The files are checked once per archive batch interval.
         """
         nonlocal keys_read
         if backups.clock.monotonic() - keys_read < intervals.batch:
@@ -216,8 +220,8 @@ def _follow(
                 report_status,
             )
         except errors.BackstayError as problem:
-            # If the old credentials were rejected, stop this follower. Batches that were not uploaded stay in the spool
-            # for the next one.
+            # If the old credentials were rejected, stop this archiver without raising an error. Batches that were not
+            # uploaded stay in the local spool directory for the next archiver.
             if not errors.is_refusal(problem):
                 raise
 
@@ -236,8 +240,8 @@ class _Renewal:
             self._at = min(self._at, self._clock.monotonic() + _RETRIES_BEFORE_RENEWAL * retry_seconds)
 
     def is_due(self) -> bool:
-        """Check whether the follower should exit. It exits when archiving has been stopped, or when it is time to
-        reopen the repository and the repository is accessible.
+        """Check whether the loop that archives etcd's changes (the follower) should exit. It exits when archiving has
+        been stopped. It also exits when it is time to reopen the repository, but only if the repository is accessible.
         """
         if self._is_stopped():
             return True
@@ -269,11 +273,11 @@ def opened_follower(
     is_of_timer: bool = False,
     require_room: Callable[[str], None] = lambda _: None,
 ) -> Iterator[Follower]:
-    """Open the archive follower for `cluster`. The `state` directory must exist. See `Follower` for `make_backup` and
-    `Sender` for `require_room`.
+    """Open a `Follower`, which continuously archives the changes of `cluster`. The `state` directory must exist.
+    `make_backup` is described in `Follower`, and `require_room` in `Sender`.
 
-    The spool is limited to `most_bytes`. `options` may be an open `Members` instance, whose watch then outlives this
-    follower.
+    `most_bytes` limits the size of the spool, where batches are stored locally before upload. `options` may be an open
+    `Members` reader instead of connection options. In that case, its watch stays open after the follower is closed.
 
     Raises `RunAtWork` if another process is archiving the cluster. State directory errors are propagated.
     """

@@ -54,10 +54,11 @@ class Entry(NamedTuple):
 
 
 class Spool:
-    """The archive batches for `repository` in the local `directory`, which must exist. Only the follower adds and
-    removes batches.
+    """The local directory that holds the archive batches for `repository`. The directory must exist. Only the archiver
+    (`follower`) adds and removes batches.
 
-    If `is_pruned` is true, the spool keeps only the end of each chain, so a backup cannot incorporate the chain.
+    If `is_pruned` is true, only the end of each chain of batches is kept. A backup then cannot take the archived
+    changes from this directory.
     """
 
     def __init__(
@@ -90,10 +91,10 @@ class Spool:
             return list(self._entries.values())
 
     def add(self, name: str, written: WrittenRun, epoch: EpochKey | None, trust: int) -> None:
-        """Durably write a batch to the spool. `epoch` is its encryption key, which was created under trust document
-        number `trust`.
+        """Durably write an archive batch to the spool, where it waits to be uploaded.
 
-        Raises `TargetFull` if there is not enough disk space.
+        `epoch` is the batch's encryption key, and `trust` is the number of the trust document (the repository's access
+        list) that was in effect when that key was created. Raises `TargetFull` if there is not enough disk space.
         """
         step = "free up space on this disk, or move the state directory to another disk and set `state_dir` in backstay.toml"
         require_room(self.directory, written.size + STEP_BYTES + NOTE_BYTES, "the archive spool", next_step=step)
@@ -110,7 +111,9 @@ class Spool:
                     write_durable(self._disk, path, f"{text}\n".encode())
 
     def chain(self, lineage: str, sequence: int, revision: int) -> Sequence[Entry]:
-        """Return the longest chain of batches that continues the backup with the given lineage, sequence number and revision."""
+        """Return the longest unbroken sequence of archive batches that starts at a given backup. The backup is
+        identified by its lineage (chain of backups), sequence number and revision.
+        """
         reached: dict[str, tuple[int, int, Entry]] = {}
         for entry in self.entries():
             end, count, _ = reached.get(entry.before, (-1 if entry.before else revision, 0, None))

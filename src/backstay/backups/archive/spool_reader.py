@@ -1,8 +1,9 @@
-"""Supply a new backup with all key-value records since the previous backup, read from this host's archive spool.
+"""Supply a new backup with all key-value records since the previous backup. The records are read from the spool, the
+local directory of archive batches.
 
-The follower writes a batch every few seconds, so the backup waits until the batches reach its snapshot's revision. If
-no follower is running or the wait times out, the backup is taken without these records and the batches remain in the
-repository.
+The archiver (the follower) writes a batch every few seconds, so the backup waits until the batches reach the revision
+of its snapshot. If the archiver is not running or the wait times out, the backup is taken without these records and the
+batches remain in the repository.
 """
 
 import os
@@ -34,12 +35,15 @@ class SpooledHistory:
     clock: Clock
     wait_seconds: float = WAIT_SECONDS
     needs_follower: bool = False
-    """Whether to ignore the spool unless a follower (the continuous archiving process) is running. Batches from
-    timer-based archiving stay in the repository anyway, so including them would only make the backup larger.
+    """Whether to read the locally stored archive batches (the spool) only while the continuous archiving process is
+    running. If archiving runs from a timer instead, its batches stay in the repository anyway, so including them would
+    only make the backup larger.
     """
 
     def __call__(self, memory: WriterMemory, revision: int) -> Archived | None:
-        """Return all records between the last backup, described by `memory`, and `revision`. Returns None if any are missing."""
+        """Return all archived records from the last backup up to `revision`, or None if any are missing. `memory` is
+        this host's record of the last backup.
+        """
         if not file_status.is_dir(self.directory) or (self.needs_follower and not _is_followed(self.directory)):
             return None
         spool = Spool(self.directory, self.repository)

@@ -41,7 +41,9 @@ class ArchiveReport:
     problem: str = ""
     # The remaining fields apply only to timer-based archiving.
     paused: str = ""
-    """The reason why the last run did not archive the changes. Unlike `problem`, this is not treated as a failure."""
+    """The reason why the last run did not archive etcd's changes. Unlike an error in the `problem` field, this is not
+    treated as a failure.
+    """
     revision: int = 0
     """The newest revision that this host has archived, or 0 while another host is archiving."""
     restarts: tuple[datetime, ...] = ()
@@ -49,7 +51,9 @@ class ArchiveReport:
     other_batch: str = ""
     """The name of the last batch written by the other host, if another host is archiving."""
     looks: tuple[tuple[int, int], ...] = ()
-    """The recent (second, revision) samples that this host took while another host was archiving."""
+    """Recent samples of etcd's revision, as (second, revision) pairs. This host took them while another host was
+    archiving the changes.
+    """
     is_abandoned: bool = False
     last_batch: int = 0
     """The Unix timestamp of the archive batch that contains `revision`, or 0 if that revision is in a backup."""
@@ -57,7 +61,9 @@ class ArchiveReport:
     """The revision after which the last run failed to read etcd's changes, or 0 if it read all of them."""
 
     def is_confirmed_by(self, archived: datetime | None) -> bool:
-        """Check whether a repository whose change archive ends at `archived` still contains this host's last batch."""
+        """Check whether the last archive batch that this host wrote is still in the repository. `archived` is the time
+        at which the repository's change archive ends.
+        """
         return not self.last_batch or (archived is not None and archived.timestamp() >= self.last_batch)
 
 

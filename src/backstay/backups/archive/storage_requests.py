@@ -10,7 +10,9 @@ from backstay.repository import object_names
 from backstay.repository.lineage.commit import put_run
 
 _FEW_NAMES = 16
-"""The maximum number of objects for which individual requests are faster than listing a directory that holds a day's batches."""
+"""Up to this number of objects, it is faster to request each object separately than to list the directory that holds a
+day's archive batches.
+"""
 
 
 def size_in(store: BlobStore, name: str) -> int | None:
@@ -35,7 +37,9 @@ def sizes_in(store: BlobStore, names: Collection[str]) -> dict[str, int]:
 
 
 def batches_from(store: BlobStore, lineage: str, root: int, number: int) -> Sequence[Blob]:
-    """List the archive batches that follow the backup with sequence number `root`, starting at position `number` in the chain."""
+    """List the archive batches that were written after a backup. `root` is the backup's sequence number, and `number`
+    is the position of the first batch to list.
+    """
     first = object_names.batch(object_names.BatchName(lineage, root, number, 0), "")
     listed = list_after(store, f"{first.rpartition('/')[0]}/", first)
     return [blob for blob in listed if object_names.parse_batch(blob.name)]

@@ -1,11 +1,12 @@
-"""Check that the last backup lists every encryption key that `backstay serve` has used for newer values.
+"""Check that the last backup lists every encryption key that `backstay serve` has used since that backup was taken.
 
 A point-in-time restore takes its list of encryption keys from the last backup. If a key is not listed, the restored
-server starts without it and returns encrypted values to clients. The server updates the list before using a new key, so
-any backup that contains a value encrypted with a key also lists that key.
+server starts without it and returns encrypted values to clients. The values in the backup itself are always covered,
+because the server adds a new key to the list before using it.
 
-With an EncryptionConfiguration, the server's encrypted values look the same as values encrypted by the API server,
-whose keys are not listed in backups. A normal read distinguishes them because the server decrypts only its own values.
+If the server uses an EncryptionConfiguration, the values that it encrypts look the same as values that the API server
+encrypts. Backups do not list the API server's keys, so the check must distinguish the two. It does so by reading the
+value as a client would, because the server decrypts only the values that it encrypted itself.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -21,24 +22,29 @@ ReadValue = Callable[[bytes, int], bytes | None]
 
 
 def lacks_keys(root: Root, earlier: Root, records: Iterable[StoredRecord]) -> bool:
-    """Check whether `records` use an encryption key that is listed in the backup `earlier` but not in `root`."""
+    """Check whether `records` need an encryption key that has been dropped. A key has been dropped if an earlier backup
+    (`earlier`) lists it but the backup that the archive continues from (`root`) does not.
+    """
     dropped = (earlier.keys or frozenset()) - (root.keys or frozenset())
     return bool(dropped) and any(name in dropped for name, _, _ in _encrypted(records))
 
 
 class KeyCheck:
-    """A check that stops archiving until the next backup if the embedded server has encrypted a value with a new key."""
+    """Detects values that the embedded server has encrypted with a key that the last backup does not list. A
+    point-in-time restore would not know about that key, so archiving stops until the next backup.
+    """
 
     def __init__(self, read: ReadValue) -> None:
         self._read = read
         self._of_clients: set[str] = set()
-        """The names of the encryption keys that appear to belong to a client, such as the API server. The last checked
-        value for each of these keys was not encrypted by the embedded server.
+        """The names of the encryption keys that appear to belong to a client, such as the API server, rather than to
+        the embedded server. A key is listed if the last value checked for it had not been encrypted by the embedded
+        server.
         """
 
     def require_named(self, records: Iterable[StoredRecord], root: Root) -> None:
-        """Raise `HistoryEndsError` if the server may have encrypted one of `records` with a key that the backup `root`
-        does not list.
+        """Check that the backup `root` lists every encryption key used by `records`. Raise `HistoryEndsError` if the
+        embedded server may have encrypted one of the records with an unlisted key.
         """
         if root.keys is None:
             return

@@ -35,8 +35,8 @@ CHECK_SECONDS = 8.0
 _FINISH_SECONDS = 10.0
 _POLL_SECONDS = 0.01
 _LISTED_AT_ONCE = 2000
-"""The number of batches that can be checked with two S3 requests. With more batches, checks run less often to keep
-their cost constant.
+"""The number of archive batches that two S3 requests can list. If there are more batches, the storage is checked less
+often so that the cost of checking stays constant.
 """
 _LONGEST_CHECK_PAUSE = 6
 """The maximum factor by which the interval between storage checks can grow."""
@@ -73,9 +73,11 @@ class Sender(Closing):
         self._failures = Counter[str]()
         self._epochs = set[EpochId]()
         self._refused = set[_Backup]()
-        """The backups whose batch chain in the repository has diverged from the chain in the spool."""
+        """The backups after which the archive batches in the repository have diverged from those in the local spool directory."""
         self._continued = set[_Backup]()
-        """The backups whose batch chain has been checked for forks during the current round of uploads."""
+        """The backups whose local archive batches have been checked for divergence from the repository during the
+        current round of uploads.
+        """
         self._check_at = float("-inf")
         self._has_checked = False
         self._wake, self._is_closed = threading.Event(), threading.Event()
@@ -83,18 +85,20 @@ class Sender(Closing):
         self.failing_since: float | None = None
         """The `time.monotonic` time at which uploads started failing, or None if the last attempt succeeded."""
         self.held: Entry | None = None
-        """The next batch, if it cannot be uploaded because its keys are outdated."""
+        """The next batch in the queue, if its upload is blocked because it was signed or encrypted with an outdated key."""
         self.resent = 0
         """The number of files that were uploaded again because the storage had lost or truncated them."""
         self.sending = threading.Lock()
-        """A lock that `Cutter` holds while it rewrites batches, so that no batch is selected for upload in the meantime."""
+        """A lock that prevents an archive batch from being selected for upload. The batch writer (`Cutter`) holds it
+        while rewriting batches.
+        """
         self._thread = threading.Thread(target=self._run, name="backstay-sending", daemon=True)
         self._thread.start()
 
     @property
     def problem(self) -> errors.BackstayError | None:
-        """The error from the last upload attempt or for a file that is still missing. None if the repository has
-        everything that was uploaded.
+        """The current upload problem: either the last upload failed, or a file that was uploaded earlier is still
+        missing from the repository. None if there is no problem.
         """
         return self._problem or next(iter(self._lost.values()), None)
 
@@ -125,11 +129,14 @@ class Sender(Closing):
         return [entry for entry in unsent if not self.is_refused(entry.lineage, entry.root)]
 
     def is_refused(self, lineage: str, root: int) -> bool:
-        """Check whether uploads for the given backup are rejected because they would fork its batch chain."""
+        """Check whether archive batches based on the given backup are no longer uploaded, because they have diverged
+        from the batches already in the repository.
+        """
         return (lineage, root) in self._refused
 
     def check_chain(self, lineage: str, root: int, length: int, last: str) -> None:
-        """Reject further batches for a backup if its chain in the repository has diverged from the local chain.
+        """Compare this host's chain of archive batches for a backup with the chain in the repository. If they have
+        diverged, stop uploading batches for that backup.
 
         The local chain has `length` batches, and `last` is the SHA-256 of the last one. Storage errors are propagated.
         """
@@ -178,13 +185,15 @@ class Sender(Closing):
             if not self.is_refused(entry.lineage, entry.root):
                 self._send(entry)
             if not self.waiting():
-                # Check the chain again next time, because a VM may be reverted to a snapshot while this process is
-                # running.
+                # Before the next upload, check again that the local batches continue those in the repository, because
+                # the VM may be reverted to a snapshot while this process is running.
                 self._continued.clear()
             self._problem = self.failing_since = None
 
     def _check_position(self, entry: Entry) -> None:
-        """Reject `entry` if the repository has a different batch at the same or a later position in the chain."""
+        """Refuse to upload the archive batch `entry` if it would fork the archive. This is the case if the repository
+        already has a different batch at the same or a later position in the chain.
+        """
         backup = (entry.lineage, entry.root)
         if backup in self._continued or (name := object_names.parse_batch(entry.name)) is None:
             return
@@ -212,7 +221,9 @@ class Sender(Closing):
             self._epochs.add(epoch)
 
     def _check(self) -> None:
-        """Compare the spool with the repository, and upload any files that the repository has lost."""
+        """Compare the local archive batches (the spool) with the repository, and upload again any files that have
+        disappeared from the repository.
+        """
         began, entries = time.monotonic(), self._spool.entries()
         sizes = sizes_in(self._repository.store, [entry.name for entry in entries])
         listed = time.monotonic() - began
@@ -235,10 +246,11 @@ class Sender(Closing):
             except errors.BackstayError as problem:
                 lost[entry.name] = _loss(f"`{entry.name}`", problem)
                 if problem.kind.retryable:
-                    break  # Stop here, because every remaining batch would hit the same timeout.
+                    break  # The error is temporary, such as a timeout, and would recur for every remaining batch.
         # Ignore batches that were removed from the spool, along with their keys, during this check.
         lost = {entry.name: lost[entry.name] for entry in self._spool.entries() if entry.name in lost}
-        # Do not count a failure while new uploads are failing too, because a new backup would not help.
+        # Repeated failures to replace a lost file call for a new backup. That would not help while new uploads are
+        # failing too, so do not count the failure in that case.
         counts = Counter({name: self._failures[name] + (self._problem is None) for name in lost})
         self._failures, self._lost = counts, lost
         # Aim to spend at most a tenth of the time on listings, which are slow on some storage backends.
@@ -261,8 +273,10 @@ class Sender(Closing):
 
 
 def _sent_of(entries: Sequence[Entry], stored: set[str]) -> set[str]:
-    """Return the names of the batches that have been uploaded. These are the batches in `stored` and all earlier
-    batches in their chains, which must have been uploaded first even if they are now missing.
+    """Return the names of the archive batches that have been uploaded.
+
+    The batches of a chain are uploaded in order. If a batch is in `stored`, all earlier batches in its chain must
+    therefore have been uploaded too, even if they are now missing.
     """
     sent, needed = set[str](), set[str]()
     for entry in reversed(entries):
@@ -285,11 +299,12 @@ def _loss(what: str, problem: errors.BackstayError) -> errors.BackstayError:
 
 
 def create_slots(repository: Repository, spool: Spool, epoch: EpochId) -> None:
-    """Create the key slots for `epoch` that have never been written to the repository, and keep a copy of each in the
-    spool.
+    """Create the key slots (encrypted copies of the data encryption key) for `epoch` that have never been written to
+    the repository. Also keep a copy of each slot in the local spool directory.
 
-    A batch cannot be decrypted without its key slots. Copies are kept because a backup from the same day records each
-    slot's SHA-256, and regenerating a slot would produce different bytes.
+    An archive batch cannot be decrypted without its key slots. A lost slot cannot just be generated again: its bytes
+    would differ, and would no longer match the SHA-256 recorded by a backup from the same day. This is why copies are
+    kept.
     """
     if all(size_in(spool.store, name) is not None for name in _slot_names(repository, epoch)):
         return

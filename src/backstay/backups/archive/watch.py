@@ -36,10 +36,11 @@ class Portion(NamedTuple):
 
 
 class Watch(Closing):
-    """A buffered stream of all key-value records from revision `start` onwards. The records of `start` itself may have
-    been removed by compaction.
+    """A buffered stream of all key-value records from revision `start` onwards. Compaction may have removed the records
+    of the first revision, `start`.
 
-    `cancel` is called to interrupt a blocking read from `portions`.
+    The watch responses are read from the generator `portions`. The callback `cancel` interrupts that generator if a
+    read is blocked.
     """
 
     def __init__(
@@ -74,7 +75,9 @@ class Watch(Closing):
 
     @property
     def is_exhausted(self) -> bool:
-        """Whether the source has ended, as a snapshot does, and all complete revisions have been consumed."""
+        """Whether there is nothing left to read: the source has ended and all complete revisions have been consumed. A
+        snapshot is an example of a source that ends.
+        """
         with self._changed:
             return self._has_read_all and not self._buffer
 
@@ -132,7 +135,10 @@ class Watch(Closing):
                 self._changed.wait_for(lambda: self._size < self._buffer_bytes or self.problem is not None)
 
     def _whole_revisions(self, portion: Portion) -> list[StoredRecord]:
-        """Return the records of the revisions that `portion` completes. A fragment can end in the middle of a revision."""
+        """Return the records of the revisions that have been received in full, now that `portion` has arrived. A
+        fragment of a watch response can end in the middle of a revision, so that revision's records are held back until
+        the rest arrives.
+        """
         whole = list[StoredRecord]()
         for record in portion.records:
             if record.main == self._last + 1:

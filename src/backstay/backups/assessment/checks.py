@@ -29,7 +29,9 @@ _KEYS = (ENCRYPTION, TOKEN, PKI)
 
 
 class Assessed(NamedTuple):
-    """The control-plane files to store, and the assessment of a backup that includes them."""
+    """The result of checking a backup, together with the control-plane files to store in it. The checks assume that the
+    backup includes these files.
+    """
 
     companions: _CompanionSet | None
     assessment: Assessment

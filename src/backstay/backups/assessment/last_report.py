@@ -18,7 +18,9 @@ lazy from backstay.backups.companions.paths import UsableFile
 
 
 class AssessmentReport(NamedTuple):
-    """The details behind an `Assessment`. `backup` is the backup's ID or file name, once it has been assigned."""
+    """The detailed results of the checks on a backup, which an `Assessment` summarises. `backup` is the backup's ID or
+    file name, or empty until one has been assigned.
+    """
 
     findings: tuple[Finding, ...]
     secrets: int
@@ -27,8 +29,8 @@ class AssessmentReport(NamedTuple):
     """The kind and SHA-256 of each backed-up key, certificate and token, by path."""
     backup: str = ""
     expected: Mapping[str, UsableFile] = {}
-    """The files that the next backup is expected to contain: the usable files plus the `lost` ones. Empty in reports
-    written by 0.7.0 or earlier.
+    """The control-plane files that the next backup is expected to contain. These are the usable files in this backup,
+    plus the missing files listed in `lost`. Empty in reports written by backstay 0.7.0 or earlier.
     """
     lost: Mapping[str, datetime] = {}
     """The time at which each missing file was first found to be missing, by path."""
@@ -42,8 +44,10 @@ def report_file(state_directory: Path, cluster: str, copy: str) -> Path:
 
 
 def save_report(file: Path | None, report: AssessmentReport, backup: str) -> None:
-    """Save the assessment report. If it cannot be written, the old report is deleted. A changed key would otherwise
-    differ from the old report indefinitely and trigger a backup on every run.
+    """Save the results of the checks on a backup.
+
+    If the new report cannot be written, the old one is deleted. Otherwise, a key that has changed would keep differing
+    from the old report, and every run would take another backup.
     """
     if file is None:
         return

@@ -18,17 +18,20 @@ from backstay.host.discovery import HostFiles
 from backstay.host.discovery.installation import CONTROL_PLANE
 
 MISSED_FOR = timedelta(days=7)
-"""How long a missing file is reported. Essential files are reported indefinitely."""
+"""How long a control-plane file is still reported as missing after it disappears. Essential files are reported indefinitely."""
 
 
 def find_lost(
     previous: AssessmentReport, present: Mapping[str, UsableFile], settings: BackupSettings, now: datetime
 ) -> dict[str, datetime]:
-    """Return the previously backed-up files that have been lost, mapping each path to the time at which it went
-    missing. `present` contains the usable files in the new backup.
+    """Return the control-plane files that were in earlier backups and have since been lost, with the time at which each
+    went missing. `present` contains the usable files in the new backup.
 
-    A file is omitted if it is listed in `given_up`, if it is still usable on the host, or if it is not essential and
-    has been missing for longer than `MISSED_FOR`.
+    A file is not reported in any of these cases:
+
+    * It is no longer expected (`settings.given_up`).
+    * It is still usable on the host.
+    * It is not essential and has been missing for longer than `MISSED_FOR`.
     """
     lost = {}
     for path in missing_files(previous.expected, present):
@@ -63,8 +66,8 @@ def _is_essential(path: str, file: UsableFile) -> bool:
 
 
 def _is_lost_on_host(path: str, file: UsableFile, host: HostFiles) -> bool:
-    """Check whether a file is missing or unusable on the host. If the file is still intact, it was only left out of the
-    backup because a flag or the `companions` setting changed.
+    """Check whether a file that is absent from the backup is also missing or unusable on the host. If it is still
+    intact there, it has not been lost: it was left out only because a flag or the `companions` setting changed.
     """
     try:
         return not is_usable(path, file.kind, host.read_bytes(path))

@@ -138,8 +138,8 @@ class _Finder:
                 where=str(self.files.root),
                 why=f"for example, {examples.get(lacking[0], 'the etcd configuration')} was not found",
             )
-        # Replace the kind `other` of user-specified paths with the detected kind, because a restore looks up files by
-        # kind.
+        # Paths specified by the user start out with the generic kind `other`. Replace it with the detected kind,
+        # because a restore looks up files by kind.
         self.kinds |= {path: kind for path, kind in found.items() if self.kinds.get(path, OTHER) == OTHER}
         self._problems += [LAYOUT_INCOMPLETE.at(name, f"no {kind} ({examples.get(kind)})") for kind in lacking]
         for place in missing.values():
@@ -154,8 +154,8 @@ class _Finder:
                 self._problems.append(_of_missing(place))
 
     def _is_out_of_sight(self, path: str, layout: str) -> bool:
-        """Check whether backstay is running in a container that does not mount `path`. The container's mounts are the
-        same on all nodes, so they cannot cover every host-specific file.
+        """Check whether `path` is invisible to backstay because backstay is running in a container that does not mount
+        it. The container has the same mounts on every node, so some host-specific files are not mounted.
         """
         mounts = LAYOUTS[layout].mounts
         has_mounts = os.path.ismount(self.files.path("/etc/kubernetes")) and not self.files.is_present(
@@ -248,8 +248,8 @@ def _of_too_large(place: Place) -> Finding:
 def _read(
     finder: _Finder, wanted: Sequence[str], recipients: Sequence[str], must: Sequence[str] = ()
 ) -> tuple[CompanionSet, tuple[Finding, ...]]:
-    """Read the files that `finder` located. Raises `CompanionUnreadable` if there are too many, or if a file in `must`
-    cannot be read.
+    """Read the control-plane files that `finder` located. Raises `CompanionUnreadable` if there are too many, or if one
+    of the required files, listed in `must`, cannot be read.
     """
     reader = _Reader(finder.files)
     # Skip a symbolic link if files beneath it are stored, because a restore does not write through links.

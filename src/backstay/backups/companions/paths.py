@@ -70,7 +70,7 @@ LAYOUTS: Mapping[str, CompanionLayout] = {
             "/var/lib/kubelet/config.yaml": _FILE,
             "/var/lib/kubelet/kubeadm-flags.env": _FILE,
             "/var/lib/kubelet/pki": _OPTIONAL,
-            # Needed for minikube. With the default data directory, the first path already covers it.
+            # Needed for minikube. With the default data directory, `/etc/kubernetes` already covers this path.
             f"{DATA}/certs": _DIRECTORY,
         },
         "/etc/kubernetes",

@@ -210,7 +210,7 @@ def _rancher(files: HostFiles, distribution: k3s_rke2.Distribution) -> Iterator[
         yield Place(f"{data_dir}/{pattern}", kind)
     yield Place(f"/etc/rancher/{name}/{name}.yaml", KUBECONFIG)
     yield Place(f"/etc/rancher/{name}/**", CONFIGURATION)
-    # The cluster rejects a known node that presents a new password.
+    # Back up the node password, because the cluster rejects a known node that presents a new one.
     yield Place("/etc/rancher/node/password", CONFIGURATION)
     yield Place(f"/etc/systemd/system/{name}*.service*", CONFIGURATION)
     yield from (Place(path, CONFIGURATION) for path in sources)
@@ -268,8 +268,8 @@ def _of_control_plane(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
                 words = container.arguments_of(program) if program else container.words
                 yield from places_of_flags(files, program, words or (), container.on_host)
         except OSError, ValueError:
-            # Host discovery reports the invalid manifest. Search it for the EncryptionConfiguration anyway, so that
-            # Secrets remain decryptable.
+            # The invalid manifest is not reported here, because host discovery does that. Still search the manifest for
+            # the EncryptionConfiguration, which is needed to decrypt the backed-up Secrets.
             yield from _encryption_in(files, [manifest])
     for program in CONTROL_PLANE:
         if program != "etcd":

@@ -28,17 +28,19 @@ def usable_files(files: Iterable[CompanionFile]) -> dict[str, UsableFile]:
 
 
 def missing_files(earlier: Mapping[str, UsableFile], present: Mapping[str, UsableFile]) -> list[str]:
-    """Return the paths of the `earlier` files that are no longer present and were neither replaced nor renamed."""
+    """Return the paths of the files that are in `earlier` but missing from `present`. Files that were replaced or
+    renamed do not count as missing.
+    """
     places = {_REVISION.sub("", path) for path in present}
     kept = set(present.values())
     return [path for path, file in earlier.items() if _REVISION.sub("", path) not in places and file not in kept]
 
 
 def with_lost_files(files: Sequence[CompanionFile], earlier: Sequence[CompanionFile]) -> Sequence[CompanionFile]:
-    """Return `files` plus the `earlier` files that have since gone missing.
+    """Return the control-plane files in `files`, plus any files from `earlier` that have since gone missing.
 
-    If a static pod manifest is missing, every other `earlier` file that is absent from `files` is included too, unless
-    it is a manifest. The missing manifest may have been the only reference to those files.
+    A missing static pod manifest may have been the only reference to other files. If one is missing, all files that are
+    in `earlier` but not in `files` are therefore added too, except for other manifests.
     """
     lost = missing_files(usable_files(earlier), usable_files(files))
     has_lost_pod = any(file.listed.kind == MANIFEST and file.listed.path in lost for file in earlier)

@@ -1,9 +1,14 @@
-"""Compare a repository with a copy of it, listing the missing objects and checking that the shared objects match.
+"""Compare a repository with a copy of it: list the files that are missing from the copy, and check that the files in
+both match. Used by `run` and `copy --dry-run`.
 
-A copy is the same repository at another location, with the same ID and identical contents. Objects stay encrypted, so
-no private key is needed. Maintenance runs only at the source and its commits are copied, so pruning the copy deletes
-what the source has deleted. Unreferenced data files are not copied, and neither are leases and pins, which are specific
-to one location. Used by `run` and `copy --dry-run`.
+A copy is the same repository at another location, with the same ID and identical contents. The files stay encrypted, so
+no private key is needed.
+
+Maintenance runs only on the source. The commits that record its changes are copied too, so pruning the copy deletes the
+same files as on the source.
+
+Unreferenced data files are not copied. Maintenance leases and pins (which protect backups from deletion) are not copied
+either, because they apply to only one location.
 """
 
 from collections.abc import Iterator, Mapping, Set
@@ -62,9 +67,8 @@ def make_plan(repository: Repository, catalogue: Catalogue, target: BlobStore, *
     """Compare `repository` with `target` and return the copy plan. If `catalogue` is corrupt, the plan includes every
     data file and manifest.
 
-    Raises `CopyDiverged` if the target is not a copy of this repository. A size difference is normally treated as
-    evidence of that, but it is tolerated for archive batches and whenever `repairs` is true. Storage errors are
-    propagated.
+    Raises `CopyDiverged` if the target is not a copy of this repository. A file that has a different size at the target
+    also raises this error, unless the file is an archive batch or `repairs` is true. Storage errors are propagated.
     """
     here = {blob.name: blob for blob in repository.store.list() if not blob.name.startswith(_STAYS)}
     there = {blob.name: blob for blob in target.list() if not blob.name.startswith(_STAYS)}
@@ -126,9 +130,10 @@ def _batches(
 
 
 def _runs_awaiting_sweep(catalogue: Catalogue, sizes: Mapping[str, int]) -> set[str]:
-    """Return the superseded data files and dropped history files that still exist at the source.
+    """Return the files in the source repository that are waiting to be pruned: superseded data files, and history files
+    that are no longer retained.
 
-    They are copied as well until pruning has confirmed that they can be deleted.
+    These files are still copied until pruning has confirmed that they can be deleted.
     """
     named = {manifest.where: manifest for manifest in chain(catalogue)}
     found = set()
@@ -154,11 +159,11 @@ def _refuse_another(repository: Repository, target: BlobStore, there: Mapping[st
 
 
 def _refuse_diverged(catalogue: Catalogue, target: BlobStore, there: Mapping[str, Blob], here: Set[str]) -> None:
-    """Raise `CopyDiverged` unless every manifest at the target either matches the source's or has been removed from the
-    source.
+    """Raise `CopyDiverged` if the target repository has diverged from the source. Each manifest at the target must
+    either match the source's or be one that the source has since removed.
 
-    A manifest is also accepted if it is in the source listing (`here`) but not in the catalogue. Such a manifest was
-    written after the catalogue was read, and another process has already copied it.
+    Another process may have copied a manifest that was written after the source's catalogue was read. A manifest that
+    is missing from the catalogue is therefore also accepted if it appears in the source's file listing (`here`).
     """
     known = {(manifest.lineage, manifest.sequence): manifest.sha256 for manifest in chain(catalogue)}
     first: dict[str, int] = {}
@@ -180,8 +185,8 @@ def _refuse_diverged(catalogue: Catalogue, target: BlobStore, there: Mapping[str
 
 
 def _is_followed(position: tuple[str, int], here: Set[str]) -> bool:
-    """Check whether the source has a later manifest in the same lineage, which means that it has lost the manifest at
-    `position`.
+    """Check whether the source repository has a manifest that comes after `position` in the same lineage (chain of
+    backups). If so, the source once had the manifest at `position` and has lost it.
     """
     positions = filter(None, map(object_names.parse_manifest_name, here))
     return any(lineage == position[0] and sequence > position[1] for lineage, sequence in positions)

@@ -102,7 +102,9 @@ class VerifiedCopy:
             self._checked[name] = (blob, _stat(self._target, name))
 
     def _update_object(self, source: BlobStore, name: str, blob: Blob | None, sha256: str, *, is_there: bool) -> bool:
-        """Ensure that the target has an intact version of an object if either side has one, and return whether it does."""
+        """Copy an object to the target unless the target already has an intact version. Return whether the target has
+        an intact version afterwards, which requires that either the source or the target had one.
+        """
         if blob is None:
             return stored_sha256(self._target, name, self._progress.advance) == sha256
         sha256 = sha256 or _intact_sha256(source, name)

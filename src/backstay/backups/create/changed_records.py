@@ -27,7 +27,7 @@ lazy from backstay.snapshot import native_walk
 
 
 class Computed(NamedTuple):
-    """The results computed from a backup source, which are shared by all repositories."""
+    """The values that are computed once from the source of a backup and then reused for every repository."""
 
     classification: Classification
     file: CanonicalFile
@@ -66,12 +66,14 @@ class Computing(Closing):
             self._building = self._thread.submit(self._build, path)
 
     def learn(self, classification: Classification | None) -> None:
-        """Reuse a record classification from a caller that has already read the source."""
+        """Store the classification of the source's records that the caller computed while reading the source, so that
+        it can be reused.
+        """
         self._classification = classification
 
     def of(self, store: OpenedStore) -> Computed:
-        """Return the computed result for `store`, which must be the snapshot that was passed to `begin`. Raises
-        `FormatError` if it is corrupt.
+        """Return the result of the computation for `store`, which must be the snapshot that was passed to the `begin`
+        method. Raises `FormatError` if the snapshot is corrupt.
         """
         with self._lock:
             if self._computed is None:
@@ -117,8 +119,8 @@ class Computing(Closing):
 def compute(
     store: OpenedStore, classification: Classification | None = None, built: CanonicalFile | None = None
 ) -> Computed:
-    """Compute the record classification and the canonical database file for `store`, reusing whichever the caller
-    provides.
+    """Classify the records of `store` and build its canonical database file, which is the file that a restore must
+    produce. If the caller already has either result, it is reused.
 
     If a compaction was in progress, the source still contains records that are due to be deleted. They can be
     identified only after all records have been read, so the file is then rebuilt without them.

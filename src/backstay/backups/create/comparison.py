@@ -1,4 +1,6 @@
-"""Set up the history break check (`BreakCheck`) for a repository backup, using this host's fingerprints and other local state."""
+"""Set up the check (`BreakCheck`) that detects whether etcd has lost data when a backup is stored in a repository. It
+uses this host's summaries of earlier backups (fingerprints) and other local state.
+"""
 
 from collections.abc import Callable
 from functools import partial
@@ -31,7 +33,9 @@ def break_check(
 
 
 def _indexed_backup(ledger: RepositoryLedger) -> LastBackup | None:
-    """Reconstruct the last backup from the incremental backup index, which is all that backstay 0.3.0 stored."""
+    """Reconstruct this host's record of its last backup from the index that it keeps for incremental backups. backstay
+    0.3.0 stored only that index.
+    """
     if (memory := ledger.state.memory(ledger.cluster)) is None:
         return None
     name = f"{memory.lineage}-{memory.sequence}"
@@ -47,8 +51,8 @@ def _indexed_backup(ledger: RepositoryLedger) -> LastBackup | None:
 
 
 def _compare_with_earlier_host(ledger: RepositoryLedger, max_key_loss: float, found: Compared) -> Break | None:
-    """If this is the host's first backup, check it for a history break by comparing it with the last backup of a
-    previous host. That backup was recorded by `admit`.
+    """Check this host's first backup for data loss. The host has no earlier backup of its own, so it compares with the
+    previous host's last backup, which `admit` recorded. Returns None for any later backup.
     """
     if found.memory.remembered:
         return None
@@ -64,10 +68,12 @@ def _compare_with_earlier_host(ledger: RepositoryLedger, max_key_loss: float, fo
 
 
 def _hold_if_broken(ledger: RepositoryLedger, older: LastBackup, found: Compared, max_key_loss: float) -> Break | None:
-    """Put the `older` backup on hold if the new backup does not continue its history, and return the history break.
-    Does nothing if the cluster already has an open hold or `older` no longer exists.
+    """Check whether the new backup continues the revision history of the `older` backup. If it does not, put `older` on
+    hold to protect it from deletion, and return the evidence (the history break). Does nothing if the cluster already
+    has an open hold or `older` no longer exists.
 
-    Drops in the key count are left to `history.retained`, which also sees the backups in between.
+    A drop in the number of keys is not handled here. `history.retained` handles it, because that module also considers
+    the backups between these two.
     """
     broken = find_break(found.new.state, older.fingerprint(), older.id, max_key_loss)
     if broken is None or broken.kind.is_deletion or ledger.open_holds():

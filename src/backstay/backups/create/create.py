@@ -219,7 +219,8 @@ def _prove(source: BackupSource, store: OpenedStore, progress: Progress) -> Hash
         refuse_too_large(store)
         proven = source.saved.hash_kv or examine(store, progress)[0].hash_kv
     else:
-        if not file_status.is_dir(store.path):  # Skip data directories, because `begin` does not read the WAL.
+        # Skip data directories, because the background build does not read the WAL.
+        if not file_status.is_dir(store.path):
             source.computing.begin(store.place)
         inspection, _ = examine(store, progress, classifies=True)
         source.computing.learn(inspection.classification)
@@ -233,8 +234,8 @@ def _prove(source: BackupSource, store: OpenedStore, progress: Progress) -> Hash
 
 
 def _compare(target: BackupTarget, check: BreakCheck, content: _Content, options: BackupOptions) -> Compared:
-    """Compare the new content with this host's last backup. The new backup's time is set here, and its ID is assigned
-    when it is written.
+    """Compare the data of the new backup with this host's last backup. The new backup gets its timestamp here, but has
+    no ID until it is written.
     """
     new = LastBackup(
         id="",
@@ -305,8 +306,8 @@ def _write(
     # Reload the recipients, so that the backup is not encrypted only to a key that was replaced during the snapshot.
     repository.refresh_trust()
     epoch = state.epoch(repository, now, entropy)
-    # Keep an extra backup incremental even on a new day, because a full backup would make this host discard the key for
-    # last night's backup.
+    # Keep an extra (unscheduled) backup incremental even on a new day. A full backup would make this host discard the
+    # daily key that it needs to decrypt last night's backup.
     rule = replace(options.rule, kept_epochs=state.kept_epochs(repository) if options.is_extra else ())
     writer = Writer(key=key, epoch=epoch, now=now, entropy=entropy, spill=scratch, progress=progress, rule=rule)
     return back_up(repository, content.store, content.computed.classification, draft, memory, writer)
@@ -370,8 +371,8 @@ def _remember(target: BackupTarget, committed: CommittedPoint, content: _Content
 
 
 def _notify_archive(state: WriterState, committed: CommittedPoint, store: OpenedStore) -> None:
-    """Make the new backup the base of this host's change archive, if there is one. On error, archiving continues from
-    the previous backup.
+    """If this host archives changes continuously, make the archive continue from the new backup. If that fails, the
+    archive continues from the previous backup.
     """
     manifest, revision = committed.manifest, committed.facts.revision
     directory = archive_directory(state.directory, manifest.cluster)
@@ -398,8 +399,10 @@ def _record(repository: Repository, key: SigningKey, manifest: Manifest, found: 
 def _findings(
     repository: Repository, manifest: Manifest, content: _Content, unstored: Iterable[Finding]
 ) -> tuple[Finding, ...]:
-    """Return findings for anything that the backup is missing, and for the related state that could not be saved
-    (`unstored`). The `unstored` findings are deduplicated by code because a full disk makes several steps fail.
+    """Return findings for anything that is missing from the backup, followed by the findings in `unstored`.
+
+    `unstored` reports related state that could not be saved. A full disk makes several of those steps fail, so only one
+    finding per code is kept.
     """
     by_code = {finding.code: finding for finding in unstored}
     return (*content.assessed.report.findings, *_missing_slots(repository, manifest), *by_code.values())
@@ -434,7 +437,8 @@ def require_ready(repository: Repository, state: WriterState, cluster: str) -> N
 def examine(
     store: OpenedStore, progress: Progress, *, classifies: bool = False
 ) -> tuple[Inspection, tuple[Finding, ...]]:
-    """Inspect a database and reject it if it is not fit to be backed up. See `inspect` for `classifies`.
+    """Inspect a database and reject it if it is not fit to be backed up. If `classifies` is set, the same pass also
+    classifies the records for the backup where possible (see `inspect`).
 
     Raises `SourceUnsound` if the database is corrupt. `RecordTooLarge` is raised early, before the whole database is
     read.

@@ -91,7 +91,7 @@ def writer_states(state: Path) -> list[WriterState]:
 
 
 class WriterState(StateFiles):
-    """This host's state directory for one repository. `key` is a fallback for when the directory has no signing key."""
+    """This host's state directory for one repository. If the directory does not contain a signing key, `key` is used instead."""
 
     def __init__(self, directory: Path, repository: str, disk: Disk, key: SigningKey | None = None) -> None:
         super().__init__(StateDirectory(directory).repository(repository), disk)
@@ -109,12 +109,14 @@ class WriterState(StateFiles):
 
     @property
     def original(self) -> WriterState:
-        """The state that holds the signing key. This is `self`, except for the state of a repository copy."""
+        """The local state that contains this host's signing key. This is `self`, unless `self` belongs to a copy of a
+        repository, which uses the original repository's key.
+        """
         return self
 
     def at(self, location: str) -> WriterState:
-        """Return the state for the repository at `location`. If this host has copied the repository there, the state
-        for that location is returned instead of the original.
+        """Return this host's local state for the repository at `location`. A copy of the repository that this host made
+        there has its own state. For any other location, the state of the original repository is returned.
         """
         copy = StateOfCopy(self.original, location)
         return copy if file_status.exists(copy.directory) else self.original
@@ -128,7 +130,9 @@ class WriterState(StateFiles):
         self.pin(roots)
 
     def prepare(self, key: SigningKey) -> None:
-        """Stage a new signing key for this host. `settle` activates it once the repository trusts it."""
+        """Save a new signing key for this host without using it yet. The `settle` method activates the key once the
+        repository trusts it.
+        """
         self._make()
         self._remove(self._next)
         write_durable(self._disk, self._next, f"{key.as_text()}\n".encode())
@@ -142,7 +146,8 @@ class WriterState(StateFiles):
         if repository.trust.writer(key.public) is None:
             return
         try:
-            with contextlib.suppress(FileNotFoundError):  # A running archive process may have just activated the key.
+            # The staged file can be missing, because a running archive process may have just activated the same key.
+            with contextlib.suppress(FileNotFoundError):
                 os.replace(self._next, self._directory / SIGNING_KEY)
             self._disk.sync_directory(self._directory)
         except OSError as problem:
@@ -200,8 +205,10 @@ class WriterState(StateFiles):
         return read_signing_key(data.decode("utf-8", "replace"), str(path))
 
     def epoch(self, repository: Repository, now: datetime, entropy: Entropy) -> EpochKey | None:
-        """Return today's encryption key, or None if the repository is not encrypted. A new key is created if the trust
-        document has changed or a key slot is corrupt.
+        """Return today's encryption key, or None if the repository is not encrypted.
+
+        A new key is created if the trust document (the repository's list of trusted keys) has changed, or if a key slot
+        (a recipient's encrypted copy of the key) is corrupt.
         """
         if not repository.is_sealed:
             return None
@@ -211,8 +218,9 @@ class WriterState(StateFiles):
         """Return the encryption key for an archive batch: the daily key of the last full backup if it is usable,
         otherwise today's key.
 
-        A host that is reverted to yesterday's state loses today's key, but must still be able to read its batches to
-        detect lost changes. The key of the last full backup is retained anyway.
+        The older key is preferred because a host that is reverted to yesterday's state loses today's key. That host
+        must still be able to read its batches in order to detect lost changes. The key of the last full backup is
+        retained in any case.
         """
         if not repository.is_sealed:
             return None
@@ -234,8 +242,9 @@ class WriterState(StateFiles):
         return found
 
     def _remove_old_epochs(self, now: datetime) -> None:
-        """Delete all daily keys except those for today, the last backup and the change archive that follows it, so that
-        an intruder cannot decrypt older backups.
+        """Delete old daily encryption keys so that an intruder on this host cannot decrypt older backups.
+
+        Today's keys are kept, as are the keys needed for the last backup and for the changes archived after it.
         """
         outdated = [(path, key) for path, _, key in self._epochs() if key is None or key.id.day != _day_of(now)]
         needed: set[int] = set()
@@ -254,7 +263,9 @@ class WriterState(StateFiles):
                 yield decode_based_at(file, str(point))
 
     def kept_epochs(self, repository: Repository) -> list[EpochId]:
-        """Return the IDs of the daily keys that this host still has for the current recipients."""
+        """Return the IDs of the daily encryption keys that this host still has. Only keys that were created for the
+        repository's current recipients (public keys) are included.
+        """
         return [key.id for _, trust, key in self._epochs() if key is not None and trust == repository.trust.number]
 
     def end_epoch(self) -> None:
@@ -315,18 +326,20 @@ class WriterState(StateFiles):
         return LastBackups(self._directory.parent, cluster, self._directory.name, self._disk)
 
     def deletion_after(self, cluster: str, backup: str) -> MassDeletion | None:
-        """Return this host's summary of the keys that were deleted after a backup that is on hold, or None."""
+        """Return this host's summary of the keys that were deleted after `backup`, a backup that is under a retention
+        hold. Return None if there is no summary.
+        """
         return self.last_backups(cluster).deletions.summary(backup)
 
     def left_by_other_host(self, cluster: str) -> LastBackups:
-        """Return the previous host's last backup, as recorded by `admit`. It may belong to a different etcd, so a
-        mismatch alone is not a history break.
+        """Return the last backup taken by this host's predecessor, as recorded by `backstay admit`. The predecessor may
+        have backed up a different etcd, so a mismatch with that backup is not by itself evidence of data loss.
         """
         return LastBackups(self._directory, cluster, "left", self._disk)
 
     def remembered(self, cluster: str) -> Iterator[RememberedPoint]:
-        """Yield the revision and time of the last backup, and of older backups that have a higher revision. Unreadable
-        files are skipped.
+        """Yield the revision and time of this host's last backup. Also yield them for any older backup that has a
+        higher revision than the last one. Unreadable files are skipped.
         """
         for path in self._points(cluster):
             with contextlib.suppress(OSError, errors.BackstayError), path.open("rb") as file:
@@ -357,8 +370,8 @@ class WriterState(StateFiles):
                 self._remove(epoch)
 
     def companions(self, cluster: str) -> StoredCompanions | None:
-        """Return a reference to the control-plane files that this host last stored. If it is None, the next backup
-        stores them again.
+        """Return a reference to the control-plane files that this host last stored, or None if there is no record of
+        them. In that case, the next backup stores the files again.
         """
         for path in self._files(re.compile(rf"companions-{re.escape(cluster)}-[0-9a-f]{{16}}")):
             words = (self._read(path) or b"").decode("ascii", "replace").split()
@@ -394,16 +407,18 @@ class WriterState(StateFiles):
             self._note(self._directory / f"merge-{row}", "")
 
     def own_marks(self) -> frozenset[str]:
-        """Return the SHA-256 hashes of the recent deletion mark commits that this host made or inherited. Marks made by
-        an attacker with a stolen signing key do not appear here.
+        """Return the SHA-256 hashes of the recent commits with which this host marked backups for deletion, including
+        commits that it inherited. If an attacker marks backups with a stolen signing key, those commits do not appear
+        here.
         """
         return frozenset(path.name.rpartition("-")[2] for path in self._files(_MARK))
 
     def remember_marks(self, commits: Iterable[Manifest]) -> None:
-        """Record this host's deletion mark commits so that they are not reported as unexpected. This record does not
-        authorise any deletion.
+        """Remember the commits in which this host marked backups for deletion, so that those marks are not reported as
+        unexpected later. Remembering a commit does not authorise any deletion.
         """
-        # Ignore write errors. The marks already exist, so the only effect is that they are reported.
+        # Ignore write errors. The backups have already been marked for deletion, so at worst those marks are reported
+        # as unexpected.
         with contextlib.suppress(errors.BackstayError):
             self._make()
             for commit in commits:
@@ -412,8 +427,8 @@ class WriterState(StateFiles):
                 self._remove(old)
 
     def require_seen(self, repository: Repository, only_lineage: str = "") -> None:
-        """Raise `RepositoryRolledBack` unless the repository still has the root key, trust document and newest
-        manifests that this host has seen.
+        """Raise `RepositoryRolledBack` if the repository has lost anything that this host has already seen in it: the
+        root key, the trust document or the newest manifests.
         """
         self.require_same_trust(repository)
         for lineage, sequence, sha256 in self.seen_manifests():
@@ -432,7 +447,9 @@ class WriterState(StateFiles):
         self._require_trust(repository)
 
     def seen_manifests(self) -> Iterator[tuple[str, int, str]]:
-        """Yield (lineage, sequence, SHA-256) for the newest manifest that this host has seen in each lineage."""
+        """Yield the newest manifest that this host has seen in each chain of backups (lineage), as (lineage, sequence
+        number, SHA-256).
+        """
         for path in self._files(_SEEN):
             found = _SEEN.fullmatch(path.name)
             data = self._read(path)
@@ -452,8 +469,8 @@ class WriterState(StateFiles):
                 raise trust_rolled_back(number, repository.store.location)
 
     def see_new_root(self, repository: Repository) -> None:
-        """Record a root key replacement immediately if this host has state for the repository, because its next backup
-        may be days away.
+        """Record in this host's state that the repository's root key has been replaced. This is done immediately
+        because the host's next backup may be days away. Does nothing if the host has no state for the repository.
         """
         note = self._directory / f"trust-{repository.trust.number:016d}"
         # Read-only commands must work even if the disk is full.
@@ -462,7 +479,9 @@ class WriterState(StateFiles):
                 self.see_trust(repository)
 
     def see_trust(self, repository: Repository) -> None:
-        """Record the trust document that a backup uses. Raises `RepositoryRolledBack` if it is older than the last one seen."""
+        """Remember which trust document (the repository's list of authorised keys) a backup uses. Raises
+        `RepositoryRolledBack` if it is older than the last one that this host has seen.
+        """
         self._require_trust(repository)
         self._make()
         path = self._directory / f"trust-{repository.trust.number:016d}"
@@ -473,7 +492,9 @@ class WriterState(StateFiles):
                 self._remove(old)
 
     def root_documents(self) -> BlobStore | None:
-        """Return a store with this host's copies of the repository description and trust documents, or None if there are none."""
+        """Return a blob store with this host's local copies of the repository's description and its signed lists of
+        trusted keys (trust documents). Return None if there are no copies.
+        """
         directory = self._directory / _DOCUMENTS
         return LocalStore(directory) if file_status.is_dir(directory) else None
 
@@ -488,8 +509,9 @@ class WriterState(StateFiles):
                 self._note(path, data.decode())
 
     def keep_holds(self, repository: Repository) -> None:
-        """Save local copies of new retention holds and releases, and restore any that were deleted from the repository.
-        No other file refers to them, so their deletion would otherwise go unnoticed.
+        """Protect retention holds, and the notes that release them, from deletion. Save a local copy of each new file,
+        and upload any that have disappeared from the repository. No other file refers to them, so their deletion would
+        otherwise go unnoticed.
         """
         directory = self._directory / _DOCUMENTS
         with contextlib.suppress(OSError, errors.BackstayError):  # Ignore errors, because the next backup tries again.
@@ -527,11 +549,11 @@ class WriterState(StateFiles):
 
 
 class StateOfCopy(WriterState):
-    """This host's state for a repository copy created by `backstay copy`. It is kept separately because the copy may
-    lag behind the original.
+    """This host's local state for a repository copy created by `backstay copy`. It is separate from the state for the
+    original repository, because the copy may lag behind.
 
-    All commands use this state for that location, so that the copy can take over from the original. Keys, and
-    information that applies to both repositories, stay in the original's state.
+    Every command that accesses the copy uses this state, so that the copy can take over from the original. Keys and any
+    information that applies to both repositories remain in the original's state.
     """
 
     def __init__(self, original: WriterState, location: str) -> None:
@@ -573,20 +595,22 @@ class StateOfCopy(WriterState):
         self._original.lend_epochs(repository)
 
     def see_trust(self, repository: Repository) -> None:
-        """Record the trust document, after checking that it is not older than the original repository's. An outdated
-        repository may be missing a key revocation, so it does not accept backups until it is repaired.
+        """Record this repository's trust document, which lists the trusted keys.
+
+        First check that the document is not older than the one in the original repository. An older document may be
+        missing a key revocation, so an outdated repository does not accept backups until it is repaired.
         """
         self._original._require_trust(repository)
         super().see_trust(repository)
 
     @property
     def has_backups(self) -> bool:
-        """Whether this host has written backups directly to the copied repository."""
+        """Whether this host has taken any backups directly into this copy of the repository."""
         return bool(self._files(_POINT))
 
     def last_backups(self, cluster: str) -> LastBackups:
-        """Return the fingerprints of the last backups in the copied repository. Until a backup is written there, they
-        start from the last backup that was copied.
+        """Return the fingerprints (data summaries) of the last backups in a repository that was copied from another.
+        Until this host writes a backup directly to the copy, the last backup that was copied there is used.
         """
         destination = f"{self._original.directory.name} {self.directory.name}"
         state = self._original.directory.parent
@@ -597,14 +621,14 @@ class StateOfCopy(WriterState):
         for lineage in catalogue.lineages:
             if lineage.head is not None:
                 self.see(lineage.head)
-        # Ignore errors. The only consequence is that the copied repository retains one additional backup if it ever
-        # takes over.
+        # Ignore errors. At worst, the copy retains one additional backup if backups are ever written to it directly.
         with contextlib.suppress(errors.BackstayError):
             self.remember_copied(source, catalogue.points)
 
     def remember_copied(self, source: WriterState, points: Sequence[Manifest]) -> None:
-        """Save the fingerprint of this host's last backup among `points`, so that the first backup written to the
-        copied repository can be compared with it.
+        """After a repository has been copied, save the revisions and hashes of this host's last backup if it is among
+        the copied backups (`points`). The first backup written to the new repository can then be compared with it to
+        detect data loss.
         """
         names = {point.id for point in points}
         for cluster in {point.cluster for point in points}:
@@ -626,7 +650,8 @@ class StateOfCopy(WriterState):
         lineage, _, sequence = last.id.partition("-")
         if any(own == lineage and head >= int(sequence) for own, head, _ in self.seen_manifests()):
             return last
-        # The backup was not copied, so the copied repository will reuse its ID for a different backup.
+        # This backup is missing from the copy of the repository, so the copy will assign the same ID to a different
+        # backup. Use sequence number 0 so that the two are not confused.
         return replace(last, id=f"{lineage}-0")
 
 

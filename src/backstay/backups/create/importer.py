@@ -65,7 +65,9 @@ class Fate(Enum):
 
 @dataclass(frozen=True, slots=True)
 class ImportFile:
-    """A file to import, with its timestamp, compression or encryption, and outcome (`fate`). `why` explains the outcome."""
+    """A file to import, with its timestamp and its compression or encryption format. `fate` is the outcome of the
+    import, and `why` is the reason for that outcome.
+    """
 
     path: Path
     size: int
@@ -92,7 +94,7 @@ class ImportReport:
     files: tuple[ImportFile, ...]
     beside: tuple[Candidate, ...] = ()
     clusters: tuple[Cluster, ...] = ()
-    """The clusters to which the new files and the newest previously imported file belong."""
+    """The clusters found among the files to import and the newest file that was imported earlier."""
 
     def count(self, fate: Fate) -> int:
         """Return the number of files with the given outcome."""
@@ -171,8 +173,10 @@ def _planned(catalogue: Catalogue, options: ImportOptions, now: datetime) -> Imp
 
 
 def _require_utc_names(candidates: Iterable[Candidate], order: DateOrder | None) -> None:
-    """Raise `Usage` if a file name appears to contain a local time. The user must choose the time zone because an
-    earlier import may have interpreted the name as UTC.
+    """Raise `Usage` if the timestamp in a file name appears to be in local time.
+
+    The time zone is not guessed, because an earlier import may have read the same name as UTC. The user must specify
+    it.
     """
     for candidate in candidates:
         if candidate.kind is not FileRole.BACKUP:
@@ -266,7 +270,9 @@ def run(
 
 @dataclass(frozen=True, slots=True)
 class ImportDestination:
-    """The cluster and initial lineage for the imported backups. `others` detects concurrent imports."""
+    """Where the imported backups are stored: their cluster, and the lineage (chain of backups) to start with. `others`
+    detects other imports that are running at the same time.
+    """
 
     cluster: str
     lineage: str
@@ -326,7 +332,9 @@ def _import(
 
 
 def _lineage(repository: Repository, catalogue: Catalogue, cluster: str, time: datetime) -> str:
-    """Return the cluster's newest lineage that ends before `time`, or a new lineage ID if there is none."""
+    """Return the ID of the backup chain (lineage) to which a backup from `time` should be added. This is the cluster's
+    newest chain that ends before that time, or a new chain if there is none.
+    """
     ends = [
         lineage.head
         for lineage in catalogue.lineages
@@ -338,16 +346,18 @@ def _lineage(repository: Repository, catalogue: Catalogue, cluster: str, time: d
 # --- concurrent imports ---
 # Detect a concurrent import of the same backups.
 #
-# Two imports may both find that a backup is missing, so each checks again just before committing, and once more if
-# another writer commits first. If both start a new lineage, they derive the same ID, so only one of them can create the
-# first manifest.
+# Two imports may both find that a backup is missing from the repository. Each import therefore checks again just before
+# committing, and once more if another writer commits first. If both imports start a new backup chain (lineage), they
+# derive the same ID for it, so only one of them can create its first manifest.
 
 
 _LINEAGE_DIGITS = 16
 
 
 class OtherImports:
-    """A detector for manifests written by concurrent imports. It must be created before the catalogue is read."""
+    """Detects backups that another import adds to the repository while this import is running. Create it before reading
+    the repository's list of backups.
+    """
 
     def __init__(self, repository: Repository, cluster: str) -> None:
         self._repository, self._cluster = repository, cluster

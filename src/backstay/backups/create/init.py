@@ -74,8 +74,8 @@ def is_of_kit(recipient: TrustedRecipient) -> bool:
 
 
 def as_inherited(recipient: TrustedRecipient, repository: str) -> TrustedRecipient:
-    """Prepare a recipient of `repository` for use in another repository. The `recovery` label is renamed because the
-    new repository needs it for its own kit.
+    """Prepare a recipient (public key) of `repository` for use in a new repository. A recipient labelled `recovery` is
+    renamed, because the new repository needs that label for its own recovery kit.
     """
     if recipient.label != RECOVERY_LABEL:
         return recipient

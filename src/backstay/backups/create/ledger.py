@@ -1,5 +1,5 @@
-"""The `Ledger` implementation for a repository, backed by its manifests, signed retention holds and releases. See
-`history.ledger` for the methods.
+"""Gives the data loss checks access to a repository, by implementing the `Ledger` interface in `history.ledger`. The
+information comes from the backup manifests and from the signed records that place and lift retention holds.
 """
 
 import math
@@ -66,10 +66,11 @@ class RepositoryLedger:
         return stored_backups(read_catalogue(self.repository))
 
     def own_backups_since(self, known: Sequence[LastBackup]) -> Iterator[StoredBackup]:
-        """Yield the backups that this host has taken since those in `known`.
+        """Yield this host's backups that are newer than the ones it has recorded locally (`known`).
 
-        Each lineage is searched backwards until the newest backup in this host's comparison series is found. That
-        backup is yielded, along with any later ones that were not checked for a history break.
+        Each lineage (chain of backups) is searched from newest to oldest. The search stops at the first backup that was
+        taken with this host's current state directory. That backup is yielded, as are any newer backups from this host
+        that were not checked for data loss.
         """
         if not self.state.has_signing_key():
             return
@@ -100,12 +101,12 @@ class RepositoryLedger:
         lineage = lineage_of(found.previous)
         previous = sequence_of(found.previous)
         earlier = [point for point in catalogue.points if point.lineage == lineage and point.id != new.id]
-        # Include later backups from other hosts, because this host cannot determine whether they precede the history
-        # break.
+        # Also include backups that other hosts took after the previous one. This host cannot determine whether they
+        # were taken before or after etcd lost data.
         end = new.sequence if new.lineage == lineage else math.inf
         later = [point for point in earlier if previous < point.sequence < end]
-        # This host may also have taken backups while it could not write its state. Include the last of them, because
-        # the new backup would make it look as if it had already been compared.
+        # This host may have taken backups while it could not write its local state, and those were not checked for data
+        # loss. Include the last of them, because once the new backup follows it, it would appear to have been checked.
         unremembered = [point.id for point in later if (point.writer, point.comparison) == (new.writer, NOT_COMPARED)]
         waiting = uncompared_points(self.repository, catalogue).union(unremembered[-1:])
         copies = [*self._previous(catalogue, found), *(point for point in later if point.id in waiting)] or earlier[-1:]
@@ -117,8 +118,10 @@ class RepositoryLedger:
         return Measures(keys=next((entry.keys for entry in entries if entry.subject == backup.id), None))
 
     def counts_since(self, time: datetime) -> Iterator[KeyCount]:
-        """Yield the key counts of the backups since `time`. Only this host's current lineage is included, so that a
-        spare machine's backups cannot explain away a loss in production.
+        """Yield the number of etcd keys in each backup taken since `time`.
+
+        Only this host's current chain of backups (its lineage) is included. Otherwise, the counts from a spare machine
+        could make a real loss in production look harmless.
         """
         own = {lineage_of(last.id) for last in self.state.last_backups(self.cluster).read()[-1:]}
         with suppress(errors.BackstayError):
@@ -135,11 +138,11 @@ class RepositoryLedger:
         return name
 
     def is_new_host(self, found: Compared, name: str) -> bool:
-        """Check whether this host is unrelated to the host that signed backup `name`, in which case it may be a spare
-        machine.
+        """Check whether this host may be a spare machine, because it is unrelated to the host that signed backup
+        `name`.
 
-        Returns False if the two hosts shared a lineage before the recovery. Also returns False if the signer is this
-        host, is unknown or has been revoked.
+        The two hosts are related if both wrote to the same lineage (chain of backups) before the recovery. The result
+        is also False if the backup was signed by this host, by an unknown host or by a host that has been revoked.
         """
         own_key = self.state.signing_key().public
         backups = self.backups()
@@ -165,8 +168,10 @@ class RepositoryLedger:
     # --- holds and releases ---
 
     def known_breaks(self) -> KnownBreaks:
-        """Return the known history breaks. If a retention hold is corrupt, none are returned, because a duplicate hold
-        is better than a missing one.
+        """Return the data losses (history breaks) that the repository has already recorded.
+
+        If a retention hold is corrupt, the result is empty. The caller may then create a duplicate hold, which is
+        better than leaving a backup unprotected.
         """
         catalogue = read_catalogue(self.repository)
         with suppress(*DAMAGE):
@@ -200,7 +205,8 @@ class RepositoryLedger:
     def hold(self, names: Sequence[str], broken: Break, found: Compared) -> None:
         points = list(map(self._manifest, names))
         if found.broken is not None and has_taken_over(new := self._manifest(found.new.id)):
-            points.append(new)  # Hold the new backup too, because it contains the archived changes up to the break.
+            # Also hold the new backup, because it contains the archived changes up to the data loss.
+            points.append(new)
         key = self.state.signing_key()
         put_break_hold(self.repository, points, broken.kind, key, now=self.clock.now(), entropy=self.entropy)
 
@@ -209,10 +215,10 @@ class RepositoryLedger:
             self._end(stored, _recovered(recovery), recovery.member)
 
     def record_return(self, hold: BreakHold, names: Sequence[str], new: LastBackup) -> None:
-        """Record that etcd again has the data of this host's held backups.
+        """Record that the data from this host's backups under a retention hold is back in etcd.
 
-        A retention hold can cover backups from several hosts. Each host stores a release for its own backups, and the
-        last host ends the hold.
+        A hold can protect backups from several hosts. Each host stores a note that allows its own backups to expire,
+        and the last host ends the hold.
         """
         holds = self._open_by_id()
         if (stored := holds.get(hold.id)) is None:
@@ -262,8 +268,8 @@ class RepositoryLedger:
         return [point.id for point in (*catalogue.points, *catalogue.expired)]
 
     def _previous(self, catalogue: Catalogue, found: Compared) -> list[Manifest]:
-        """Return the previous backup, or the replacement that a repair stored for it, which has the same timestamp but
-        a different lineage.
+        """Return the previous backup. If a repair has replaced it, return the replacement, which has the same timestamp
+        but belongs to a different chain of backups (lineage).
         """
         intact = [point for point in catalogue.points if point.id == found.previous]
         marked = [point for point in catalogue.expired if point.id == found.previous]
@@ -273,7 +279,8 @@ class RepositoryLedger:
         older = [point for point in self._points(catalogue) if point.id != found.new.id and point.time <= ended]
         if marked:
             return [point for point in older if point.time == marked[0].time] or marked
-        # The previous backup's manifest is also lost, so match by the time that this host recorded for it.
+        # The previous backup's manifest has also been lost. Identify that backup by its time instead, which this host
+        # has recorded.
         newest = sorted(older, key=lambda point: point.time)[-1:]
         return [point for point in newest if point.lineage != lineage_of(found.previous)]
 

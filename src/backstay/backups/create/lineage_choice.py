@@ -1,4 +1,6 @@
-"""Choose the lineage for a new backup, based on how it relates to this host's previous backups."""
+"""Choose the lineage (chain of consecutive backups) that a new backup joins, by comparing the backup with this host's
+previous ones.
+"""
 
 from collections.abc import Iterable
 from typing import NamedTuple
@@ -23,7 +25,9 @@ class LineageChange(NamedTuple):
 
 
 def lineage_change(found: Compared, repository_id: str, max_key_loss: float) -> LineageChange:
-    """Decide whether the new backup belongs in a different lineage from the last backup."""
+    """Decide whether the new backup continues the same chain of backups (lineage) as the last backup, or belongs in a
+    different one.
+    """
     new = found.new
     last = found.last
     remembered = found.memory.remembered
@@ -50,8 +54,9 @@ def lineage_change(found: Compared, repository_id: str, max_key_loss: float) -> 
     if found.has_left_history or is_recovered:
         return LineageChange(_why_left(state, last.state))
     if remembered and _has_other_id(last, new.cluster_id):
-        # Use a separate lineage for each cluster ID. Hosts take turns within a lineage, so after a split into two
-        # clusters, one cluster would otherwise never be backed up.
+        # Use a separate lineage (chain of backups) for each cluster ID. The hosts that share a lineage take turns to
+        # back it up. If the cluster split in two and both parts kept the same lineage, one of them would never be
+        # backed up.
         own = first_continued(older for older in reversed(remembered) if not _has_other_id(older, new.cluster_id))
         lineage = lineage_of(own.id) if own else _shared_id(repository_id, new, present)
         return LineageChange("the etcd cluster ID has changed", lineage)
@@ -59,8 +64,11 @@ def lineage_change(found: Compared, repository_id: str, max_key_loss: float) -> 
 
 
 def first_lineage(repository: Repository, new: LastBackup, change: LineageChange, entropy: Entropy) -> str:
-    """Choose the lineage for a host that has no record of a previous backup. Propagates errors from `newest_lineage`."""
-    # Do not look up the lineage by cluster ID, because a wiped etcd keeps the ID of its former history.
+    """Choose the chain of backups (lineage) to write to when this host has no record of a previous backup. Errors from
+    `newest_lineage` are propagated.
+    """
+    # If a new chain of backups (lineage) is needed, do not look for an existing one by cluster ID. A wiped etcd keeps
+    # its cluster ID, so the lookup would find the lineage from before the wipe.
     if change.reason:
         return change.lineage or lineage_id(entropy(8), new.cluster_id)
     newest = newest_lineage(repository, new.cluster, new.cluster_id)
@@ -71,7 +79,9 @@ def first_lineage(repository: Repository, new: LastBackup, change: LineageChange
 
 
 def _shared_id(repository_id: str, new: LastBackup, origin: str) -> str:
-    """Derive a deterministic lineage ID so that all hosts of a cluster continue to share one lineage."""
+    """Derive the ID of a new chain of backups (lineage) deterministically, so that all hosts of a cluster compute the
+    same ID and keep writing to one chain.
+    """
     return lineage_id(f"{repository_id} {new.cluster} {origin}".encode(), new.cluster_id)
 
 

@@ -87,11 +87,13 @@ def read_cluster(
     progress: Progress,
     is_named: bool = False,
 ) -> Iterator[ReadCluster]:
-    """Take a snapshot of the cluster and close the connection. See `running_source` for `is_named`. Connection and
-    snapshot errors are propagated.
+    """Take a snapshot of the cluster and close the connection. Connection and snapshot errors are propagated.
 
-    The snapshot is stored unencrypted in an anonymous file, in memory or on the file system of `parent`, so it
-    disappears when the process exits. `state` is this host's state directory, or None to leave the state unchanged.
+    The snapshot is stored unencrypted in an anonymous file, so it disappears when the process exits. The file is kept
+    in memory or on the file system of `parent`.
+
+    `is_named` means that the user specified the endpoints explicitly (see `running_source`). `state` is this host's
+    state directory, or None to leave the state unchanged.
     """
 
     def save(directory: Path, stack: ExitStack, sender: Endpoint | None) -> tuple[ChosenMember, SaveReport, Computing]:

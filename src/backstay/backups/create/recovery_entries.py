@@ -19,17 +19,17 @@ from backstay.repository.repository import Repository
 def recovery_entries(
     repository: Repository, backup: Manifest, state: Fingerprint, remembered: Sequence[LastBackup]
 ) -> list[Entry]:
-    """Return an audit log entry for each recovery since the last backup, unless the recovery has already been logged.
-    `state` is the fingerprint of the new `backup`.
+    """Return an audit log entry for each recovery since the last backup that has not been logged yet. The recoveries
+    are read from `state`, the summary of the data in the new `backup`.
 
-    A recovery ID that disappears from etcd's data is not logged as a rollback, because reverting a machine has the same
-    effect. `recover --rollback` writes its own entry.
+    Rollbacks are not logged here; `recover --rollback` writes its own entry. A rollback does remove the recovery's ID
+    from etcd's data, but so does reverting a machine, so a missing ID is not evidence of a rollback.
     """
     if remembered:
         made = state.recoveries_since(remembered[-1].state)
     else:
-        # Without earlier backups, log the last recovery only if this backup starts a lineage, as a new host does after
-        # a recovery.
+        # This host has no earlier backup to show which recoveries are new. Log only the last recovery, and only if this
+        # backup starts a new backup chain, as the first backup of a new host does after a recovery.
         made = list(state.recoveries[-1:]) if backup.sequence == 1 else []
     if not made:
         return []
@@ -38,7 +38,7 @@ def recovery_entries(
     except errors.BackstayError:
         return []
     if not remembered and not earlier:
-        return []  # The cluster is new to this repository, so the recovery could be years old.
+        return []  # Log nothing. The cluster is new to this repository, so its recovery could be years old.
     recorded = {entry.subject for entry in earlier if entry.kind is Kind.RECOVERY}
     entry = Entry(kind=Kind.RECOVERY, time=backup.time)
     return [_with_discarded(replace(entry, subject=one.member), one) for one in made if one.member not in recorded]
@@ -48,6 +48,7 @@ def _with_discarded(entry: Entry, recovery: RecoveryRecord) -> Entry:
     try:
         begin = datetime.fromisoformat(recovery.source_time)
         end = None if recovery.lost_seconds is None else begin + timedelta(seconds=recovery.lost_seconds)
-    except ValueError, OverflowError:  # The source time is empty if no writes were discarded.
+    except ValueError, OverflowError:
+        # `source_time` is empty, and so cannot be parsed, if the recovery discarded no writes.
         return entry
     return replace(entry, restored=begin, last_discarded=end)

@@ -21,10 +21,11 @@ from backstay.repository.retention.break_holds import open_breaks, put_break_hol
 
 
 def retire_former_names(repository: Repository, state: WriterState, settings: BackupSettings, entropy: Entropy) -> None:
-    """Compare a cluster's new backup with the last backup under each of its former names, and retire those names. A
-    name is not retired if it is still in use or its last backup is already on hold because of a history break.
+    """Retire the former names of a renamed cluster. The new backup is compared with the last backup under each former
+    name to check for data loss.
 
-    Errors are ignored because the next backup tries again.
+    A name is not retired if it is still in use, or if its last backup is already on hold because of a possible data
+    loss (history break). Errors are ignored because the next backup tries again.
     """
     if settings.configured is None:
         return
@@ -51,10 +52,11 @@ def retire_former_names(repository: Repository, state: WriterState, settings: Ba
 
 
 def _has_come_back(repository: Repository, cluster: str, new_name: str) -> bool:
-    """Check whether `cluster` was backed up again after being retired as a former name of `new_name`.
+    """Check whether the name `cluster` is still in use, that is, whether a backup was taken under it after it was
+    recorded as renamed to `new_name`.
 
-    If so, two configuration files may be backing up the same etcd under both names, and neither name should retire the
-    other.
+    If so, two configuration files may be backing up the same etcd under different names, and neither name should be
+    treated as the former name of the other.
     """
     entries = read_record(repository, cluster).entries
     ends = [entry.time for entry in entries if (entry.result, entry.subject) == (RETIRED, new_name)]

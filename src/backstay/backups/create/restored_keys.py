@@ -1,7 +1,8 @@
-"""Record in a repository that deleted keys have been restored, as determined by `history.holds`.
+"""Record in a repository that deleted keys have been restored, so that the backups from before the deletion can expire.
+`history.holds` determines whether the keys are back.
 
-A retention hold can cover backups from several hosts. Each host stores a release for its own backups, and the hold ends
-once all of them are released.
+Those backups are protected by a retention hold, which can cover backups from several hosts. Each host stores a note
+that releases its own backups from the hold. The hold ends once all of them are released.
 """
 
 from collections.abc import Mapping, Sequence
@@ -56,8 +57,8 @@ class RepositoryDeletionHolds:
 def _replace_holds(
     repository: Repository, holds: list[Hold], state: WriterState, new: LastBackup, entropy: Entropy
 ) -> None:
-    """Replace `holds` with a single retention hold that expires automatically. Does nothing if this host is not allowed
-    to delete backups.
+    """Replace the given retention holds, which protect backups from deletion, with a single hold that expires
+    automatically. Does nothing if this host is not allowed to delete backups.
     """
     key = state.maintaining_key()
     writer = repository.trust.writer(key.public)

@@ -42,12 +42,12 @@ class BackupSettings:
     counts_elsewhere: CountsSince = lambda _: ()
     """A callback that returns the etcd key counts recorded at the cluster's other destinations."""
     settle_accepted: Callable[[Sequence[Finding]], Sequence[Finding]] = lambda findings: findings
-    """A callback that takes this destination's data loss findings and returns those that are still open. It resolves
-    any loss that the operator acknowledged while this destination was unavailable.
+    """A callback that takes this destination's data loss findings and returns the unresolved ones. The operator may
+    have acknowledged a loss while this destination was unavailable. The callback resolves such a loss here too.
     """
     configured: Collection[str] | None = None
-    """The names of all clusters in backstay.toml, or None if unknown. Any other name used for this etcd is treated as a
-    former name.
+    """The names of all clusters in backstay.toml, or None if unknown. If this etcd was backed up under a name that is
+    not listed, the cluster is assumed to have been renamed.
     """
     locations: tuple[str, ...] = ()
     """The locations of all destinations in backstay.toml. Archiving and extra backups leave enough free space for the
@@ -77,7 +77,9 @@ class BackupOptions:
     differs: str = ""
     """The evidence that etcd's history has diverged from the last backup, if the caller has already found some."""
     waits_for_archive: bool = True
-    """Whether to wait for the change archive to catch up. False when archiving is itself waiting for this backup."""
+    """Whether the backup waits for the change archive to catch up. This is false if archiving is itself waiting for
+    this backup, because each would then wait for the other.
+    """
     is_extra: bool = False
     """Whether this is an extra backup, taken to preserve etcd's history after an incident. It is retained for seven
     days and does not replace a scheduled backup.

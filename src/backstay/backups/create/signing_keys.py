@@ -29,7 +29,9 @@ _KEPT_OF_LABEL = 70
 
 
 class KeyPlan(NamedTuple):
-    """A planned signing key, with its trust document entry and the revoked entry of the key that it replaces."""
+    """A signing key that is about to be added to a repository. `writer` is its entry in the list of trusted keys. If it
+    replaces another key, `replaced` is the revoked entry for that key.
+    """
 
     key: SigningKey
     writer: TrustedWriter

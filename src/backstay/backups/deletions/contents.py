@@ -49,8 +49,8 @@ def contents_in(table: KeyTable, deletions: Collection[Deletion]) -> dict[str, C
 
 
 def still_missing(client: Client, contents: Contents, revision: int) -> Contents:
-    """Return `contents` with the keys that exist again at `revision` removed from the missing list. Client errors are
-    propagated.
+    """Return an updated list of missing objects: `contents` without the keys that exist in etcd again at `revision`.
+    Client errors are propagated.
     """
     return contents.without({key_hash(stored.key) for stored in _list(client, contents.directories, revision)})
 
@@ -73,7 +73,9 @@ def _list(client: Client, directories: Iterable[str], revision: int) -> Iterator
 
 
 def _keys_of_pods(client: Client, directories: Iterable[str], revision: int) -> Iterator[bytes]:
-    """Yield the keys of the objects that are owned by a pod. Their values must be read to determine this."""
+    """Yield the keys of the objects that are owned by a pod. This requires reading the values, because a key does not
+    show an object's owner.
+    """
     for directory in map(str.encode, directories):
         if not is_workload(resource_of(directory).decode()):
             for page in client.kv.range_pages(directory, revision=revision):

@@ -19,8 +19,8 @@ DEFINITIONS = tuple(
     f"{prefix.decode()}apiextensions.k8s.io/customresourcedefinitions/" for prefix in KUBERNETES_PREFIXES
 )
 LONG_AGO = 0.0
-"""The creation time assumed for an object that predates the first check and has no readable timestamp. Treating it as
-old ensures that its deletion is backed up.
+"""The fallback creation time for an object that already existed at the first check and has no readable timestamp. The
+object is assumed to be old, so that deleting it triggers a backup.
 """
 
 
@@ -33,8 +33,8 @@ class Item(NamedTuple):
 
 
 class Inventory(NamedTuple):
-    """The namespaces and CRDs at `revision`, keyed by etcd key. `since` is when this host started tracking the current
-    revision history.
+    """The namespaces and CRDs that exist at `revision`, keyed by etcd key. `since` is the time at which this host
+    started tracking etcd's current revision history.
     """
 
     cluster_id: int
@@ -55,10 +55,11 @@ def present_header(client: Client) -> Header:
 def read_inventory(
     client: Client, header: Header, last: Inventory | None, changes: Sequence[Change] | None, now: float
 ) -> Inventory:
-    """Return the inventory at the revision in `header`. `changes` are the changes since the `last` inventory, or None
-    if there was a gap.
+    """Return the inventory of namespaces and CRDs at the revision in `header`.
 
-    `since` is reset if etcd was wiped or restored in the meantime. Client errors are propagated.
+    `last` is the previous inventory. `changes` lists the changes since then, or is None if some were missed. If etcd
+    was wiped or restored in the meantime, tracking starts again and the inventory's `since` time is reset. Client
+    errors are propagated.
     """
     if last is not None and last.cluster_id == header.cluster_id and last.revision <= header.revision:
         items: dict[str, Item] = {}
@@ -134,13 +135,14 @@ def _updated_items(
     if changes is not None:
         changed = {change.key for change in changes if change.key.startswith(start)}
         items = {key: item for key, item in known.items() if key.encode() not in changed} | dict(read(changed))
-        # Cross-check the key count, because a restored etcd may already have passed the last revision seen. Counting
-        # does not read any values.
+        # Confirm the result against etcd's key count. The revision alone cannot reveal a restore, because a restored
+        # etcd may already be past the last revision that this host saw. Counting does not read any values.
         if client.kv.range(start, range_end=prefix_end(start), revision=revision, count_only=True).count == len(items):
             return items
     listed = [one for page in client.kv.range_pages(start, revision=revision, keys_only=True) for one in page.items]
     unchanged = (_key_of(one) for one in listed if is_known(one) and one.mod_revision <= last.revision)
-    # Re-read terminating items, because a restore brings them back with their old revisions.
+    # Re-read objects that were terminating. A restore brings them back with their old revisions, so they would look
+    # unchanged.
     items = {key: known[key] for key in unchanged if not known[key].is_terminating}
     return items | dict(read(one.key for one in listed if _key_of(one) not in items))
 

@@ -11,7 +11,7 @@ from datetime import UTC, datetime, timedelta
 lazy from backstay.policy.deletions import ESTABLISHED
 
 MANY_KEYS = ""
-"""The `key` of a mass deletion that was detected from a drop in the key count."""
+"""The placeholder `key` for a mass deletion that was detected from a drop in the total number of keys."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -24,12 +24,14 @@ class Contents:
     directories: tuple[str, ...]
     """The etcd key prefixes of the objects."""
     missing: tuple[int, ...]
-    """The hashes of the keys that have not reappeared since the deletion. Workloads are excluded because a finished Job
-    is never recreated.
+    """The hashes of the deleted keys that have not been recreated. Workloads are not tracked, because some of them,
+    such as finished Jobs, are never recreated.
     """
 
     def without(self, back: Collection[int]) -> Contents:
-        """Return a copy with the key hashes in `back` removed from `missing`."""
+        """Return a copy in which the keys that have reappeared are no longer listed as missing. `back` contains the
+        hashes of those keys.
+        """
         return replace(self, missing=tuple(hashed for hashed in self.missing if hashed not in back))
 
 
@@ -63,38 +65,46 @@ class Deletion:
     revision: int | None = None
     """The last revision before the deletion, or None if etcd had already compacted it."""
     massive_at: int | None = None
-    """The revision at which enough keys may have been deleted to qualify as a mass deletion. A backup must then be
-    taken to count the keys, even if the change archive has the data.
+    """The revision at which this deletion may have become large enough to be a mass deletion. Confirming that requires
+    a key count, so a backup must be taken even if the change archive already has the data.
     """
     is_held: bool = False
-    """Whether a mass deletion warning refers to this deletion's restore point, in which case the entry is not removed
+    """Whether a mass deletion warning refers to the restore point for this deletion. If so, the deletion is not removed
     from the log.
     """
     was_backed_up: bool = False
-    """Whether a scheduled or manual backup contained this namespace or CRD. A notice is sent only if one did."""
+    """Whether this namespace or CRD was contained in a scheduled or manual backup. If not, no notification is sent
+    about its deletion.
+    """
     contents: Contents | None = None
     was_emptied: bool = False
-    """Whether the objects were deleted before the namespace or CRD itself, for example by `helm uninstall`. If so,
-    `contents` is taken from the last backup.
+    """Whether the namespace or CRD had already been emptied when it was deleted, for example by `helm uninstall`. If
+    so, `contents` describes the objects that it had in the last backup.
     """
     exists_again: bool = False
     is_by_restore: bool = False
     """Whether the namespace or CRD was recreated by `kube restore` rather than by a controller."""
     restored: int | None = None
-    """The revision at which all deleted objects were first seen again. It is set only on the host that saved the deleted data."""
+    """The first revision at which all of the deleted objects were seen to exist again. It is set only on the host that
+    saved the data from before the deletion.
+    """
     needs_backup: bool = False
-    """Whether the data from before the deletion (or at the `restored` revision) still has to be saved, by this host or another."""
+    """Whether a backup is still needed, from this host or another. It must save the data from before the deletion or,
+    once the objects are back, the data at the `restored` revision.
+    """
     is_compacted: bool = False
-    """Whether etcd has compacted the revision to be saved since the deletion was detected."""
+    """Whether the revision that has to be backed up was compacted by etcd after the deletion was detected."""
     attempts: int = 0
-    """The number of times that etcd was read to back up this deletion. Runs that could not reach any storage are not counted."""
+    """The number of attempts that read etcd to back up the data from before this deletion. Runs that could not reach
+    any storage are not counted.
+    """
     has_failed: bool = False
     """Whether an attempt to save the data from before the deletion has failed."""
     saved: SavedState | None = None
     also_saved: tuple[SavedState, ...] = ()
     """The other destinations that have the data from before the deletion."""
     told: tuple[str, ...] = ()
-    """The digests of the alert receivers that have been notified of this deletion by any host."""
+    """The alert receivers that any host has already notified of this deletion, each identified by a hash."""
 
     @property
     def name(self) -> str:
@@ -106,8 +116,8 @@ class Deletion:
 
     @property
     def began_by(self) -> float:
-        """The latest time at which the deletion can have begun. It is capped at the detection time because the API
-        server's clock may be ahead.
+        """The latest possible start time of the deletion. The API server's clock may be ahead, so the result is capped
+        at the time when backstay detected the deletion.
         """
         return min(self.time or self.noticed, self.noticed)
 
@@ -132,7 +142,9 @@ class Deletion:
 
     @property
     def saved_contents(self) -> SavedState | None:
-        """The location known to contain the deleted objects at `revision`. If None, a restore has to search for them."""
+        """The location that is known to contain the deleted objects as they were at `revision`. If this is None, a
+        restore has to search for them.
+        """
         return None if self.was_emptied else self.saved
 
     @property
@@ -151,13 +163,15 @@ class Deletion:
         return () if self.saved is None else (self.saved, *self.also_saved)
 
     def saved_in(self, states: Sequence[SavedState]) -> Deletion:
-        """Return a copy whose saved locations are `states`. The first location is the one shown to users."""
+        """Return a copy of this deletion that lists `states` as the places where the deleted data is saved. The first
+        one is shown to users.
+        """
         return replace(self, saved=next(iter(states), None), also_saved=tuple(states[1:]))
 
     @property
     def deserves_notice(self) -> bool:
-        """Whether to send a notice for this deletion. Objects that a controller recreated do not count as restored,
-        because their volumes and databases may be empty.
+        """Whether to send a notification about this deletion. Objects that a controller has recreated are not treated
+        as restored, because their volumes and databases may now be empty.
         """
         if self.is_by_restore and self.is_back:
             return False
@@ -168,7 +182,9 @@ class Deletion:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Fall:
-    """A drop of `keys` in the number of user keys since `revision`. `time` is when a decrease was last observed."""
+    """A drop in the number of user keys, which may be the start of a mass deletion. `keys` is how far the count has
+    fallen since `revision`, and `time` is when it was last seen to fall.
+    """
 
     revision: int = 0
     keys: int = 0
@@ -185,16 +201,17 @@ class DeletionLog:
     extra_backups: tuple[float, ...] = ()
     fall: Fall = Fall()
     unchanged: tuple[int, int] = (0, 0)
-    """A pair of revisions between which the inventory did not change. This avoids rewriting the inventory file, which
-    can be large.
+    """Two revisions between which the list of namespaces and CRDs (the inventory) did not change. Storing them here
+    avoids rewriting the inventory file, which can be large.
     """
 
     def age_of(self, deletion: Deletion) -> timedelta:
-        """Return the age of the deleted namespace or CRD for the purpose of rationing extra backups. A recently
-        restored namespace looks new, so its age at the previous deletion is used if that is greater.
+        """Return the age of a deleted namespace or CRD. Extra backups are rationed, and some are reserved for deletions
+        of old namespaces.
 
-        Only one earlier deletion is considered. A CI pipeline that reuses an old namespace's name would otherwise use
-        up the extra backups reserved for old namespaces.
+        A recently restored namespace looks new, so its age at the previous deletion is used if that is greater.
+        Deletions before that one are ignored. Otherwise, a CI pipeline that keeps reusing an old namespace's name would
+        use up the reserved backups.
         """
         earlier = [one for one in self.deletions if one.key == deletion.key and one.noticed < deletion.noticed]
         return max(one.age for one in (*earlier[-1:], deletion))

@@ -41,12 +41,14 @@ lazy from backstay.sources.selection import Selection
 _log = logging.getLogger(__name__)
 
 _MOST_COUNTED = 20
-"""The maximum number of deletions whose objects are counted in etcd during one poll. Further deletions use the object
-count from the last backup, because backing up the deleted data is more urgent.
+"""The maximum number of deletions per poll for which etcd is queried to count the affected objects. For any further
+deletions, the count is taken from the last backup, because backing up the deleted data is more urgent than counting it.
 """
 _AGE_OF_FALL = timedelta(days=2)
-"""The age assigned to a sharp drop in the key count when extra backups are rationed. The drop may consist only of
-objects owned by pods, so it must not use up the extra backups reserved for old namespaces.
+"""The age assumed for the deleted data when the key count drops sharply.
+
+The number of extra (unscheduled) backups is limited, and some are reserved for the deletion of old namespaces. A drop
+may consist only of objects owned by pods, so it is given a low age and cannot use up that reserve.
 """
 
 
@@ -109,11 +111,11 @@ class DeletionWatch:
         self.log = replace(self.log, deletions=tuple(deletions))
 
     def store(self) -> None:
-        """Write the deletion log and the inventory to disk if they have changed. The caller must hold the run lock.
-        Write errors are propagated.
+        """Write the deletion log and the inventory of namespaces and CRDs to disk if they have changed. The caller must
+        hold the run lock. Write errors are propagated.
 
-        The log is written first, so that if the process is killed between the two writes, the next poll detects the
-        same deletions again.
+        The log is written first so that no deletion is missed. If the process is killed between the two writes, the old
+        inventory remains and the next poll detects the same deletions again.
         """
         inventory = self.inventory
         is_news = inventory is not None and _is_news(inventory, self._stored_inventory)
@@ -142,8 +144,8 @@ class DeletionWatch:
     def _follow_fall(
         self, changes: Sequence[Change], now: datetime, max_key_loss: float
     ) -> tuple[Fall, list[Deletion]]:
-        """Apply `changes` to the tracked drop in the key count. Return the updated drop, together with a new deletion
-        log entry if the drop has just exceeded the allowed key loss.
+        """Update the tracked drop in the key count with `changes`, and return the updated drop. If the drop has just
+        exceeded the allowed key loss, also return a new entry for the deletion log.
         """
         before = self.log.fall
         steps = list(continue_fall(before, changes, now.timestamp()))
@@ -169,9 +171,11 @@ class DeletionWatch:
     def _marked_if_massive(
         self, new: list[Deletion], last_backup: datetime | None, max_key_loss: float
     ) -> list[Deletion]:
-        """Mark the new deletions as a mass deletion if too many objects have been deleted since the last backup.
+        """Mark the new deletions as a mass deletion if too many objects in total have been deleted since the last
+        backup.
 
-        This detects namespaces that are deleted hours apart and therefore do not cause a single drop in the key count.
+        Namespaces that are deleted hours apart do not cause one large drop in the key count, so they are detected by
+        this total instead.
         """
         since = LONG_AGO if last_backup is None else last_backup.timestamp()
         missing = sum(one.missing or 0 for one in (*self.log.deletions, *new) if one.noticed >= since)
@@ -204,7 +208,8 @@ class DeletionWatch:
                 yield deletion
                 continue
             contents = backed_up = in_backup.get(deletion.key) if table.folders else None
-            # Without a deletion timestamp, the objects may have been deleted before the recorded revision.
+            # Without a deletion timestamp, the recorded revision is not exact: the objects may already have been
+            # deleted by then.
             is_exact = deletion.time is not None or contents is None
             if deletion.revision is not None and is_exact and number < _MOST_COUNTED:
                 with suppress(errors.RevisionCompacted):
@@ -244,8 +249,8 @@ def _changes_after(inventory: Inventory | None) -> Changes | None:
 
 
 def _dated(client: Client, deleted: Mapping[str, Item], since: int, now: datetime) -> Iterator[Deletion]:
-    """Yield a `Deletion` for each deleted key. It includes the start of the deletion if etcd's history after revision
-    `since` still records that.
+    """Yield a `Deletion` for each deleted key. The revision and time at which the deletion began are included if they
+    can still be found in etcd's history after revision `since`.
     """
     source = LiveSource(client)
     compacted = source.compact_revision
@@ -268,8 +273,8 @@ def _dated(client: Client, deleted: Mapping[str, Item], since: int, now: datetim
 
 
 def _followed(client: Client, deletion: Deletion, inventory: Inventory, changes: Sequence[Change] | None) -> Deletion:
-    """Return `deletion` updated to show which objects have been recreated and whether etcd has compacted the revision
-    to back up.
+    """Check the current state of a recorded deletion and return an updated copy. The copy shows which objects have been
+    recreated, and whether etcd has compacted the revision that still has to be backed up.
     """
     if deletion.needs_backup and deletion.revision_to_save is not None:
         try:
@@ -330,10 +335,11 @@ def _read[Content](file: Path, decode: Callable[[bytes], Content]) -> Content | 
 
 
 def continue_fall(fall: Fall, changes: Iterable[Change], now: float) -> Iterable[tuple[int, Fall]]:
-    """Yield the revision and the updated `Fall` for each change that creates or deletes a user key.
+    """Track a drop in the number of keys (a `Fall`), which may be the start of a mass deletion. Yield the revision and
+    the updated `Fall` for each change that creates or deletes a user key.
 
-    A `Fall` is a drop in the number of keys, which may be the start of a mass deletion. A change does not show the
-    owner of a deleted key, so a drop only triggers a backup. `history.key_loss` then counts the keys in that backup.
+    A change does not show which object owned a deleted key, so the drop is not conclusive and only triggers a backup.
+    `history.key_loss` then counts the keys in that backup.
     """
     for change in changes:
         if change.version > 1 or not is_counted(change.key, 0):
@@ -346,7 +352,7 @@ def continue_fall(fall: Fall, changes: Iterable[Change], now: float) -> Iterable
 
 
 def has_ended(before: Fall, after: Fall, now: float) -> bool:
-    """Check whether a drop in the key count is over, because the count has recovered or has not fallen further for
-    `PAUSE_SECONDS`.
+    """Check whether a drop in the key count has ended. It ends when the count recovers, or when the count has not
+    fallen any further for `PAUSE_SECONDS`.
     """
     return not after.keys or (after.keys <= before.keys and now - before.time > PAUSE_SECONDS)

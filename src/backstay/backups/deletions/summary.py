@@ -18,7 +18,7 @@ _SAME_ACCIDENT_SECONDS = 60
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ListedDeletion:
-    """A deletion in the form in which it is reported to the user."""
+    """A deleted namespace or CRD as it is listed to the user, with the arguments of the command that restores it."""
 
     deletion: Deletion
     later: tuple[Deletion, ...] = ()
@@ -27,7 +27,9 @@ class ListedDeletion:
     cluster: str
     """The cluster name, or an empty string if the restore command does not need to specify it."""
     choice: Command
-    """The `kube restore` arguments that follow `source` and select the backup and the objects to restore."""
+    """The `kube restore` arguments that select the backup and the objects to restore. They come after the source on the
+    command line.
+    """
 
     @property
     def deletions(self) -> tuple[Deletion, ...]:
@@ -124,7 +126,7 @@ class DeletionSummary:
         return [one for one in self.listed if one.deletion.name not in named]
 
     def besides_keys(self, keys: Collection[bytes]) -> list[ListedDeletion]:
-        """Return the deletions that include at least one key that is not in `keys`."""
+        """Return the listed deletions, omitting those whose keys are all in `keys`."""
         return [one for one in self.listed if any(deletion.key.encode() not in keys for deletion in one.deletions)]
 
     def within(self, namespace: str | None) -> DeletionSummary:
@@ -143,10 +145,11 @@ def list_deletions(
     deletions: Sequence[Deletion], source: str, cluster: str, *, with_undone: bool = False
 ) -> tuple[ListedDeletion, ...]:
     """Return the deleted namespaces and CRDs that were backed up and are still missing, largest first. If `with_undone`
-    is true, those that have since been restored or recreated are included too.
+    is true, also include those that have since been restored or recreated. If a name was deleted several times, only
+    the deletion with the most missing objects is listed.
 
-    If a name was deleted several times, only the deletion with the most missing objects is listed. `source` is the
-    location of the regular backups. `cluster` is empty unless the restore commands must specify it.
+    `source` and `cluster` are used in the suggested restore commands. `source` is the location of the regular backups,
+    and `cluster` is empty if the commands do not need to specify a cluster.
     """
     counts = Counter(deletion.key for deletion in deletions)
     gone = (one for one in reversed(deletions) if one.was_backed_up and (with_undone or not one.is_back))
@@ -184,7 +187,9 @@ def _accidents(deletions: Sequence[Deletion]) -> list[list[Deletion]]:
 
 
 def _continues(accident: Sequence[Deletion], deletion: Deletion) -> bool:
-    """Check whether `deletion` belongs to the incident `accident` and can be restored from the same revision."""
+    """Check whether `deletion` is part of the same incident as the deletions in `accident`, and can be undone by
+    restoring the same revision.
+    """
     first = accident[0]
     if (
         first.revision is None

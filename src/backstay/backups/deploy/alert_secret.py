@@ -10,7 +10,9 @@ ALERTS = POD_SECRETS / "backstay-alerts"
 
 
 class AlertSecret(NamedTuple):
-    """The `alert` settings to use in the pods, and a mapping from each key of the Secret to the original setting."""
+    """The alert configuration for pods that read their alert receivers from a Secret. `settings` holds the `alert`
+    values to use in the pods, and `keys` maps each key of the Secret to the original value.
+    """
 
     settings: tuple[str, ...]
     keys: Mapping[str, str]

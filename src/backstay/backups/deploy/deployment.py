@@ -83,9 +83,9 @@ class Deployment:
     def timer_minutes(self) -> int:
         """The interval of the systemd timer or the CronJob, in minutes.
 
-        It is at most two minutes if the agent detects deletions or keeps changes, because Kubernetes compacts etcd's
-        revision history after five minutes. Two runs must start within that time after a change, in case the first run
-        fails.
+        It is at most two minutes if the scheduled runs detect deletions or archive changes. Both need etcd's revision
+        history, which Kubernetes compacts after five minutes. Two runs must start within those five minutes, in case
+        the first one fails.
         """
         return min(self.minutes, 2) if self.notices_deletions or self.keeps_changes else self.minutes
 
@@ -151,10 +151,11 @@ monitors etcd.
 
 
 def minutes_between_runs(interval: timedelta, rpo: timedelta) -> int:
-    """Return the longest polling interval, in minutes, that starts a backup at most `LATENESS` after it is due.
+    """Return how often the timer must check whether a backup is due, in minutes.
 
-    A backup is due `interval` after the previous one. If the RPO is under four hours, the result is always one minute,
-    because a slow backup must start much earlier.
+    A backup is due `interval` after the previous one. The result is the longest period that still starts the backup no
+    more than `LATENESS` late. If the RPO is under four hours, the result is always one minute, because a slow backup
+    must then start much earlier.
     """
     if rpo < _GENEROUS_RPO:
         return 1

@@ -33,8 +33,8 @@ class Cluster(NamedTuple):
     forks: tuple[tuple[Path, Path], ...] = ()
     """Pairs of files whose revision histories have diverged, such as snapshots from before and after a restore."""
     has_unproven_file: bool = False
-    """Whether any file was assigned to this cluster by its member list alone, because compaction left no key-value
-    records in common with the other files.
+    """Whether any file was assigned to this cluster only on the basis of its member list. This happens if compaction
+    has left the file with no key-value records in common with the other files.
     """
 
 
@@ -91,7 +91,9 @@ class ClusterSorter:
 
 
 def foreign_files(clusters: Sequence[Cluster]) -> list[str]:
-    """Return one message for each cluster other than the first. The message names up to three of that cluster's files."""
+    """Describe the files that do not belong to the first cluster. Return one message for each of the other clusters,
+    naming up to three of its files.
+    """
     sentences = []
     for cluster in clusters[1:]:
         named = ", ".join(shown(path) for path in sorted(cluster.files)[-_MOST_NAMED:])
@@ -107,9 +109,11 @@ def foreign_files(clusters: Sequence[Cluster]) -> list[str]:
 def _is_same_cluster(one: _State, other: _State, relation: Relation) -> bool:
     if relation is Relation.UNRELATED:
         return False
-    # Every revision history extends an empty one, so a match with an empty snapshot is inconclusive.
+    # Any snapshot looks like a continuation of an empty one. A shared history therefore identifies the cluster only if
+    # both snapshots contain data.
     has_data = not one.fingerprint.is_empty and not other.fingerprint.is_empty
     if has_data and relation in (Relation.SAME, Relation.AHEAD, Relation.BEHIND):
         return True
-    # A diverged history with different members is a separate cluster, such as a test cluster created from a backup.
+    # Fall back to comparing the members. If the histories have diverged and no member is shared, the snapshots come
+    # from separate clusters, such as a test cluster created from a backup.
     return not one.members or not other.members or bool(one.members & other.members)

@@ -73,8 +73,8 @@ class Candidate:
     packed: str = ""
     why: str = ""
     remote: BucketFile | None = None
-    """The remote file, if the candidate is in a bucket. In that case, `path` is a placeholder that resembles the
-    download path and does not exist.
+    """The file in the bucket, or None if this snapshot file is local. For a file in a bucket, `path` does not exist: it
+    is only a placeholder that resembles the download path.
     """
 
 
@@ -120,15 +120,18 @@ def find_candidates(sources: Sequence[Path | BucketFolder]) -> list[Candidate]:
 
 
 def series_of(path: Path) -> str:
-    """Return `path` with all digits removed, which is the same for all files written by one backup script. This allows
-    the output of a failed backup to be recognised by its name.
+    """Return the naming pattern of a backup file, which is `path` with all digits removed. All files written by one
+    backup script have the same pattern, so even the output of a failed backup can be recognised by its name.
     """
     return re.sub(r"\d+", "", str(path))
 
 
 def has_snapshots(folder: Path) -> bool:
-    """Check whether there are snapshot files, valid or not, in or below `folder`. Return False if `folder` is a
-    repository or a data directory, or if it contains a repository and only one snapshot.
+    """Check whether `folder` should be treated as a directory of snapshots. It must contain snapshot files, valid or
+    not, at any depth.
+
+    Return False if `folder` is itself a repository or a data directory. If it contains a repository, at least two
+    snapshots are required.
     """
     with suppress(OSError, errors.BackstayError):
         if is_repository(folder) or is_data_directory(folder):
@@ -186,7 +189,8 @@ def _in_bucket(folder: BucketFolder) -> Iterator[Candidate]:
         file.address.removesuffix(DESCRIPTION) for file in folder.files if file.address.endswith(f"/{DESCRIPTION}")
     )
     for file in folder.files:
-        # Skip the first component of the name, because it is the last component of the URL that the user specified.
+        # The name starts with the last path component of the user's URL. Do not apply the ignore rules to that
+        # component, because the user asked for it.
         if not file.address.startswith(repositories) and not any(map(_is_ignored, file.blob.name.split("/")[1:])):
             size, changed = file.blob.size, file.blob.modified.timestamp()
             beginning = partial(_glance_at, file, folder.scratch)
@@ -201,7 +205,7 @@ def _in_bucket(folder: BucketFolder) -> Iterator[Candidate]:
 def _glance_at(file: BucketFile, scratch: Path) -> Glance:
     with scratch_directory(scratch) as directory:
         seen = glance(file.download(directory, SilentProgress(), length=_BEGINNING_BYTES))
-    # In an archive, the snapshot may be located beyond the part that was downloaded.
+    # Only the start of the file was downloaded. If the file is an archive, it may contain a snapshot further on.
     return Glance(seen.packed, None) if seen.packed and file.blob.size > _BEGINNING_BYTES else seen
 
 

@@ -136,8 +136,8 @@ def dated_path(path: PurePath, changed: datetime, zone: tzinfo = UTC, *, order: 
 
 
 def dated_locally(path: PurePath, changed: datetime, *, order: DateOrder | None = None) -> DatedName | None:
-    """Return the time in `path`, interpreted as this host's local time. Return None if the modification time `changed`
-    does not confirm that interpretation. Raise `UnclearDate` if the date is ambiguous.
+    """Return the timestamp in `path`, interpreted as this host's local time. Return None unless the file's modification
+    time (`changed`) is at or shortly after that time. Raise `UnclearDate` if the date is ambiguous.
     """
     dated_name = dated_path(path, changed, changed.astimezone().tzinfo or UTC, order=order)
     return dated_name if timedelta(0) <= changed - dated_name.time <= _LONGEST_SAVE else None
@@ -207,16 +207,20 @@ def _day_of(year: int, day: int, month: int) -> Iterator[date]:
 
 
 def _chosen(candidates: Sequence[date], text: str, changed: date, order: DateOrder | None) -> date:
-    """Resolve an ambiguous date. Use `order` if it is given. Otherwise, read a date with dots as day first, and for
-    other dates choose the interpretation within a day of the file's modification date. Raise `UnclearDate` if the date
-    is still ambiguous.
+    """Choose between the possible readings of an ambiguous date, using the first rule that applies:
+
+    * If `order` is given, use that order.
+    * If the date is written with dots, the day comes first.
+    * Otherwise, use the reading that is within a day of the file's modification date.
+
+    Raise `UnclearDate` if the date is still ambiguous.
     """
     days = tuple(dict.fromkeys(candidates))
     if len(days) == 1:
         return days[0]
     if order is not None:
         return days[min(tuple(DateOrder).index(order), len(days) - 1)]
-    if "." in text:  # Dates written with dots do not put the month first.
+    if "." in text:  # A date written with dots, such as 03.04.2026, does not use the month-first order.
         return days[0]
     near = [day for day in days if abs(day - changed) <= timedelta(days=1)]
     if len(near) == 1:

@@ -40,7 +40,9 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SavedState:
-    """The fingerprint and members of a new plain backup, and the state directory in which this host records them."""
+    """The information that this host records about a new plain backup: a summary of its data (fingerprint) and the
+    cluster's members. It is stored under `state_directory`.
+    """
 
     fingerprint: Fingerprint
     members: tuple[Member, ...]
@@ -52,8 +54,8 @@ class SavedState:
 
 
 class StoredFile(NamedTuple):
-    """The result of storing a backup. `broken` is the history break to report, and `failure` is any error that
-    prevented the comparison or a retention hold.
+    """The result of storing a backup. `broken` describes any evidence of data loss that must be reported. `failure` is
+    set if an error prevented checking for data loss or placing a retention hold.
     """
 
     broken: Break | None
@@ -70,10 +72,11 @@ def store_compared(
     disk: Disk,
     verify_copy: bool = False,
 ) -> StoredFile:
-    """Compare the backup with the previous one and store it. Errors from `bring` are propagated.
+    """Check for data loss by comparing the backup with the previous one, and then store the backup. Errors from storing
+    it (see `bring`) are propagated.
 
-    If the comparison or a retention hold fails, the backup is still stored and the check is retried with the next
-    backup.
+    If the comparison fails or a retention hold cannot be placed, the backup is still stored and the check is retried
+    with the next backup.
     """
     ledger = PlainLedger(destination, parcel.cluster)
     new = _describe(destination, parcel, saved)
@@ -113,8 +116,8 @@ def _describe(destination: Destination, parcel: Parcel, saved: SavedState) -> La
 
 
 def _break_check(ledger: PlainLedger, new: LastBackup, saved: SavedState, disk: Disk) -> BreakCheck | None:
-    """Return the history break check, or None if this host cannot record the backup because there is no state directory
-    or cluster name.
+    """Prepare the check for data loss since the previous backup. Returns None if there is no state directory or cluster
+    name, because this host then cannot keep a record of its backups.
     """
     if saved.state_directory is None or not new.cluster:
         return None
@@ -137,11 +140,11 @@ def _with_result(parcel: Parcel, found: Compared, held: Collection[str]) -> Parc
 
 
 def _compare_across_disks(ledger: PlainLedger, absent: LastBackups, max_key_loss: float, found: Compared) -> None:
-    """Compare backups across disks that are rotated at the same mount point.
+    """Check for data loss between backups on different disks that are rotated at the same mount point.
 
-    A backup may expire only after a later backup has been compared with it, but the successor of the last backup on a
-    disk is written to the next disk. The fingerprint of that last backup is therefore kept in `absent` and compared
-    when its disk is mounted again. If an error occurs, the backup is kept.
+    A backup may expire only after a later backup has been compared with it. After a disk swap, however, the next backup
+    is written to another disk. The fingerprint of the old disk's last backup is therefore saved in `absent`, and is
+    compared when that disk is mounted again. If an error occurs, the backup is kept.
     """
     if not found.comparison.series:
         return
@@ -166,8 +169,8 @@ def _exists(destination: Destination, name: str) -> bool:
 
 
 def compare_renamed(destination: Destination, former: LastBackup, saved: SavedState) -> None:
-    """Compare a new backup with the last backup taken under the cluster's former name, unless this has already been
-    done. Storage errors are propagated.
+    """After a cluster has been renamed, check for data loss by comparing the new backup with the last backup taken
+    under the former name. Does nothing if that comparison has already been made. Storage errors are propagated.
     """
     if not _exists(destination, former.name) or _exists(destination, former.name + RELEASE_SUFFIX):
         return

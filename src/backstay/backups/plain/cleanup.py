@@ -58,11 +58,13 @@ def clean(
     arrived: str = "",
     confirmed: Collection[str] = (),
 ) -> Cleanup:
-    """Delete the backups of `cluster` that have expired under `retention` as of `now`.
+    """Delete the backups of `cluster` that have expired under `retention` at the time `now`.
 
-    `arrived` is the name of the backup that was just stored. If its storage timestamp is much earlier than `now`, that
-    timestamp is used instead. `confirmed` is the result of `confirmed_marks` for this host. Storage errors are raised
-    only before deletion starts.
+    `arrived` is the name of the backup that was just stored. If the storage's timestamp for that backup is much earlier
+    than `now`, expiry is calculated from that timestamp instead. `confirmed` identifies the backup deletions that an
+    operator has requested on this host (see `confirmed_marks`).
+
+    Storage errors are raised only before deletion starts.
     """
     if arrived:
         now = _earlier(now, destination.store.stat(arrived).modified)
@@ -94,8 +96,8 @@ def clean(
 
 
 def _extras_of_deletions(destination: Destination, backups: Iterable[Held]) -> Iterator[str]:
-    """Yield the names of the extra (unscheduled) backups that directly follow a held backup, if the hold was placed
-    because keys were deleted. These backups contain the data from just before the deletion.
+    """Yield the names of the extra (unscheduled) backups that contain the data from just before a deletion. These are
+    the extra backups that directly follow a backup that was put on hold because keys were deleted.
     """
     held = ""
     for file in sorted((backup.file for backup in backups), key=lambda file: file.saved):
@@ -126,11 +128,14 @@ def _delete_record(destination: Destination, backup: str, companions: Collection
 def _keep_proofs(
     destination: Destination, backups: dict[str, Held], released: Collection[str], keep: Collection[str]
 ) -> frozenset[str]:
-    """Write release markers for the backups in `keep` that need one, and return the names of those backups.
+    """Write a release marker for each backup in `keep` that needs one, and return the names of those backups. A release
+    marker is a file that allows a backup to expire.
 
-    A backup may expire only after a later backup has been compared with it. If that later backup is about to be
-    deleted, the marker preserves the result. Retention holds are ignored here, because only the later backup's metadata
-    shows that removing a hold releases the backup.
+    Normally, a backup may expire only after a later backup has been compared with it. If that later backup is about to
+    be deleted, the result of the comparison would be lost, so the marker preserves it.
+
+    Backups on hold get a marker too. Without one, only the later backup's metadata would show that the backup may
+    expire once its hold is removed.
     """
     unheld = {name: replace(held, file=replace(held.file, is_held=False)) for name, held in backups.items()}
     names = uncompared_files([unheld[name] for name in keep], released) - uncompared_files(unheld.values(), released)
@@ -171,7 +176,7 @@ def _proven_decision(
         bad = False
         for name in decision.relied_on:
             record = backups[name].record
-            # A backup without a metadata file has just been verified by `examine`.
+            # Skip a backup that has no metadata file, because the `examine` function has just verified it.
             flaw = "" if name in proven or record is None else flaw_of_bytes(destination.store, record)
             proven.add(name)
             if flaw:

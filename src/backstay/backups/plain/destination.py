@@ -102,8 +102,8 @@ def examine(destination: Destination, cluster: Origin = ANY) -> Holdings:
 
 
 def stored_backups(backups: Iterable[Held]) -> list[StoredBackup]:
-    """Convert the backups created by backstay to `StoredBackup` objects for `history.proof`. Plain backups are not
-    signed, and all backups of a cluster form a single chain (lineage).
+    """Convert the plain backups that backstay created to `StoredBackup` objects, from which `history.proof` decides
+    which may expire. Plain backups are not signed, and all backups of a cluster form a single chain (lineage).
     """
     return [
         StoredBackup(file.name, _lineage_of(backup), "", file.saved, backup.recorded.comparison)
@@ -118,17 +118,21 @@ def _lineage_of(backup: Held) -> str:
 
 
 def releases_of(backups: Collection[Held], released: Collection[str]) -> Releases:
-    """Return the history breaks and backups that have been released.
+    """Return the history breaks (detected data losses) and backups that no longer need to be protected from deletion.
 
-    A hold is written before the metadata that refers to it, so a missing hold must have been removed by an operator or
-    a recovery.
+    A backup's metadata lists holds, and each hold is written before that metadata. If a listed hold does not exist, an
+    operator or a recovery must therefore have removed it.
     """
     ever_held = {name for backup in backups for name in backup.recorded.held}
     return Releases(ever_held - {backup.file.name for backup in backups if backup.file.is_held}, released)
 
 
 def uncompared_files(backups: Collection[Held], released: Collection[str]) -> frozenset[str]:
-    """Return the names of the backups that must not expire because no later backup has been successfully compared with them."""
+    """Return the names of the backups that must not expire yet.
+
+    Data loss is detected by comparing a backup with a later one, so a backup is kept until such a comparison has
+    succeeded.
+    """
     bad = {backup.file.name for backup in backups if not backup.file.good}
     return uncompared(stored_backups(backups), releases_of(backups, released), bad)
 
@@ -175,8 +179,8 @@ def origin_at(destination: Destination, backup: str) -> Origin:
 
 
 def counts_for_schedule(destination: Destination, backup: str) -> bool:
-    """Check whether `backup` satisfies the schedule, meaning that it is neither stale nor an extra backup. Storage
-    errors are propagated.
+    """Check whether `backup` counts as a scheduled backup. It does not count if it is an extra backup or its data may
+    be older than its timestamp suggests. Storage errors are propagated.
     """
     record = _fetched(destination, record_name(backup))
     return not (assessment_of(record).is_stale or is_extra(record))

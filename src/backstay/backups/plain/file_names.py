@@ -61,13 +61,15 @@ def parse_name(name: str) -> PlainName | None:
 
 
 def make_name(saved: datetime, *, compressed: bool = False, encryption: str = "") -> str:
-    """Return the file name for a backup taken at `saved`. `encryption` is `AGE`, `GPG` or an empty string."""
+    """Return the file name for a backup taken at the given time. `encryption` is the suffix for the encryption format
+    (`AGE` or `GPG`), or empty if the file is unencrypted.
+    """
     return f"{PREFIX}{saved.astimezone(UTC):{_FORMAT}}.db{COMPRESSED if compressed else ''}{encryption}"
 
 
 def free_time(saved: datetime, taken: Collection[str]) -> datetime:
-    """Return `saved`, or the next free second if a name in `taken` already uses that time. Collisions can occur if the
-    clock was set back.
+    """Return a timestamp for a new backup that none of the file names in `taken` uses. This is the time `saved`, or
+    else the next unused second. Collisions can occur if the clock was set back.
     """
     stamps = {found["stamp"] for name in taken if (found := _NAME.fullmatch(name)) is not None}
     while f"{saved.astimezone(UTC):{_FORMAT}}" in stamps:

@@ -1,4 +1,6 @@
-"""Find plain backups that were never compared with a later backup, using the rules in `history.chain`."""
+"""Find plain-file backups that were never compared with a later backup, so that data lost after them could have gone
+unnoticed. The rules are in `history.chain`.
+"""
 
 from collections.abc import Sequence
 from datetime import datetime
@@ -21,17 +23,19 @@ from backstay.policy.plain_retention import Whose
 
 
 def files_before_gaps(holdings: Holdings, cluster: Origin, remembered: Sequence[LastBackup] = ()) -> list[str]:
-    """Return the names of the backups of `cluster` that were never compared with the backups after them. Backups that
-    have a retention hold or are listed in `remembered` are omitted. This is the equivalent of `points_before_gaps` for
-    plain backups.
+    """Return the names of the plain-file backups of `cluster` that were never compared with later backups to check for
+    data loss.
+
+    Backups that have a retention hold are omitted, as are the backups recorded in this host's local state
+    (`remembered`). `points_before_gaps` does the same for repositories.
     """
     own = {one.file.name: one for one in holdings.backups if by_name(cluster).whose(one.origin) is not Whose.ANOTHER}
     held = {name for name, backup in own.items() if backup.file.is_held}
     waiting = uncompared_files(holdings.backups, holdings.released) - held - {backup.name for backup in remembered}
 
     def is_successor(later: StoredBackup, last: StoredBackup) -> bool:
-        """Check whether `later` is the successor of `last`. Plain backups are not signed, so the source member is used
-        to identify the host.
+        """Check whether the backup `later` counts as the successor of the backup `last`. Plain backups have no
+        signature that identifies the host that took them, so the etcd member from which they were read is used instead.
         """
         new = own[later.id].origin
         old = own[last.id].origin
@@ -51,8 +55,8 @@ def files_before_gaps(holdings: Holdings, cluster: Origin, remembered: Sequence[
 def gap_findings(
     holdings: Holdings, name: str, cluster: Origin, remembered: Sequence[LastBackup], max_key_loss: float
 ) -> tuple[Finding, ...]:
-    """Return a finding for each uncompared backup that shows signs of data loss, and another if the host does not keep
-    state between backups.
+    """Return a finding for each backup that no later backup was compared with, if there are signs of data loss after
+    it. Return another finding if the host does not keep its state from one backup to the next.
 
     `name` is the display name of the destination.
     """

@@ -50,7 +50,9 @@ def holds_of(destination: Destination, cluster: Origin) -> dict[str, HoldFile]:
 
 
 def put_break_hold(destination: Destination, backup: str, broken: Break) -> None:
-    """Place a hold on `backup` for a history break, unless it already has one. Storage errors are propagated."""
+    """Protect `backup` from deletion because etcd may have lost data after it was taken. Does nothing if the backup
+    already has a retention hold. Storage errors are propagated.
+    """
     with suppress(errors.BlobExists):
         destination.store.put(backup + HOLD_SUFFIX, encode_hold_file(HoldFile.of_break(broken.kind, broken.evidence)))
 
@@ -100,7 +102,9 @@ class PlainDeletionHolds:
 def held_file_findings(
     destination: Destination, name: str, cluster: Origin, host: LastBackups | None = None
 ) -> list[Finding]:
-    """Return a finding for each backup of `cluster` that has a retention hold, unless all lost keys have been restored.
+    """Return a finding for each backup of `cluster` that is on hold (protected from deletion) after a data loss. A
+    backup is omitted if all of the lost keys have since been restored.
+
     `name` is the display name of the destination. Storage errors are propagated.
     """
     findings: list[Finding] = []
@@ -113,8 +117,8 @@ def held_file_findings(
 
 
 def _holds_by_break(destination: Destination, cluster: Origin) -> list[dict[str, HoldFile]]:
-    """Group the holds by history break. Holds for the same break have an identical reason, including its numbers, and
-    their warnings are resolved together.
+    """Group the retention holds by the data loss (history break) that caused them. Holds for the same loss have exactly
+    the same reason text, including the numbers in it, and their warnings are resolved together.
     """
     own = holds_of(destination, cluster)
     breaks = groupby(own, key=lambda name: (own[name].reason, own[name].has_most_keys_back))
@@ -141,8 +145,8 @@ def _open_hold(destination: Destination, backup: str, hold: HoldFile, kept: Kept
 def _kept(
     destination: Destination, backup: str, kind: BreakKind | None, last: str, cluster: Origin, host: LastBackups | None
 ) -> KeptBackup | None:
-    """Describe a backup that is held because of a history break. `last` is the newest backup held for the same break.
-    Return None if the hold is manual or the backup no longer exists.
+    """Describe a backup that is on hold because etcd may have lost data after it was taken. `last` is the newest backup
+    that is on hold for the same loss. Return None if the hold was added manually or the backup no longer exists.
     """
     parsed = ((blob.name, parse_name(blob.name)) for blob in destination.store.list(PREFIX))
     times = {name: file.saved for name, file in parsed if file is not None and not file.is_record}

@@ -1,7 +1,8 @@
-"""The `Ledger` implementation for plain backups, based on metadata, `NAME.hold` and `NAME.released` files. The methods
-are documented in `history.ledger`.
+"""Tracks backups and their retention holds for plain snapshot files, using the metadata files and the `NAME.hold` and
+`NAME.released` files. This implements `Ledger`, whose methods are documented in `history.ledger`.
 
-A hold is written before the metadata that refers to it, so a referenced hold can only be missing if it was removed.
+A hold file is written before the metadata that refers to it. If the metadata refers to a missing hold file, the file
+must therefore have been removed.
 """
 
 from collections.abc import Iterator, Sequence
@@ -49,8 +50,9 @@ def digest_of(record: BackupRecord) -> str:
 
 @dataclass
 class PlainLedger:
-    """The ledger of the plain backups of `cluster` at `destination`. Each instance is used for one new backup, whose
-    metadata must list the backups in `held`.
+    """The record of one cluster's plain snapshot backups and their retention holds at one destination.
+
+    Each instance is used for one new backup. That backup's metadata must list the backups in `held`.
     """
 
     destination: Destination
@@ -65,8 +67,10 @@ class PlainLedger:
         return stored_backups(examine(self.destination, self.cluster).backups)
 
     def own_backups_since(self, known: Sequence[LastBackup]) -> Iterator[StoredBackup]:
-        """Yield this host's backups, newest first. They are recognised by the series ID in their metadata, and backups
-        with an empty series ID are included too. Backups older than the oldest one in `known` are not read.
+        """Yield this host's backups, newest first.
+
+        A backup belongs to this host if its metadata contains this host's series ID. Backups with an empty series ID
+        are included too. Backups older than the oldest one in `known` are not read.
         """
         first = min(backup.name for backup in known)
         for blob in reversed(self.destination.store.list(PREFIX)):
@@ -110,8 +114,9 @@ class PlainLedger:
     def is_new_host(self, found: Compared, name: str) -> bool:
         """Check whether the backup `name` was taken by a different host.
 
-        Plain backups are not signed, so this relies on the backups that this host recorded before the recovery. The
-        host is the same if one of those backups is `name`, or lists the etcd member that `name` was taken from.
+        Plain snapshot files are not signed, so the answer is inferred from this host's record of the backups that it
+        took before the recovery. The backup is treated as this host's own if it is in that record, or if it was taken
+        from an etcd member that one of the recorded backups lists.
         """
         state = found.new.state
         recovery = deciding_recovery(state, self.id_of(name))
@@ -123,10 +128,10 @@ class PlainLedger:
         return False
 
     def released_by(self, recoveries: Sequence[RecoveryRecord], found: Compared) -> list[str]:
-        """Return the backups that were released by `recoveries`.
+        """Return the backups whose retention hold was lifted by one of `recoveries`.
 
-        A deleted hold file does not show who removed it, so this uses the host's own record of the backups that
-        preceded each history break.
+        A hold is lifted by deleting its file, which leaves no trace of who deleted it. This method therefore uses the
+        host's own record of the backups that preceded each data loss (history break).
         """
         existing = (backup for backup in found.memory.remembered[:-1] if backup.name in self._records)
         return [backup.name for backup in existing if any(recovery.covers(backup.id) for recovery in recoveries)]
@@ -134,10 +139,11 @@ class PlainLedger:
     # --- holds and releases ---
 
     def known_breaks(self) -> KnownBreaks:
-        """Return the known history breaks.
+        """Return the history breaks (evidence that etcd lost data) that have already been recorded.
 
-        A retention hold counts only after a metadata file refers to it. If a backup is killed after creating holds, the
-        next backup therefore finds the break again and lists those holds in its metadata.
+        A break is recorded in two steps: retention holds are created, and then a backup's metadata file lists them.
+        Holds that no metadata file lists are ignored here. If a backup is killed between the two steps, the next backup
+        therefore detects the break again and lists the holds.
         """
         holdings = examine(self.destination, by_name(self.cluster))
         named = {name for backup in holdings.backups for name in backup.recorded.held}
@@ -178,7 +184,9 @@ class PlainLedger:
         self.destination.store.delete(hold.id + HOLD_SUFFIX)
 
     def record_return(self, hold: BreakHold, names: Sequence[str], new: LastBackup) -> None:
-        """Delete the hold file. `names` is not needed because each plain backup has its own hold."""
+        """Lift the retention hold by deleting its file. `names` is ignored because a hold on a plain backup covers only
+        that backup.
+        """
         self.destination.store.delete(hold.id + HOLD_SUFFIX)
 
     def release(self, names: Sequence[str], reason: ReleaseReason, later: LastBackup) -> None:

@@ -173,7 +173,9 @@ def is_extra(data: bytes) -> bool:
 
 
 def assessment_of(data: bytes) -> Assessment:
-    """Return the assessment from a metadata file, or `NOT_ASSESSED` if the file was written by an older release."""
+    """Return the results of the backup's checks as stored in its metadata file, or `NOT_ASSESSED` if an older backstay
+    release wrote the file.
+    """
     try:
         return Assessment(*(Answer(_decoded(data)["backstay"]["assessment"][name]) for name in Assessment._fields))
     except KeyError, TypeError, ValueError:

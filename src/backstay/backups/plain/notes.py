@@ -28,7 +28,9 @@ _MARK = re.compile(r"(?P<backup>.+)\.(?P<word>delete)\.txt")
 
 
 class Mark(NamedTuple):
-    """A deletion mark, consisting of the time it was written and the token with which a host confirms it."""
+    """A note that marks a backup for deletion. `time` is when the note was written, and `confirmation` is the token
+    that a host uses to confirm the deletion.
+    """
 
     time: datetime
     confirmation: str

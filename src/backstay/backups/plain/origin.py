@@ -28,11 +28,11 @@ class Origin:
         return Whose.OWN if known or self.members & recorded.members else Whose.UNKNOWN
 
     def completed(self, recorded: Collection[Origin]) -> Origin:
-        """Fill in the cluster ID and member IDs from the metadata of existing backups, unless the cluster ID is already
-        known.
+        """Fill in the cluster ID and member IDs from the metadata of existing backups. Do nothing if the cluster ID is
+        already known.
 
-        Backups are matched by cluster name. If the name is also unknown, all backups at the destination are used. The
-        origin is returned unchanged if those backups have different cluster IDs.
+        Only backups with the same cluster name are used, or all backups at the destination if the name is unknown. If
+        those backups have different cluster IDs, the cluster is ambiguous and nothing is filled in.
         """
         if self.cluster:
             return self

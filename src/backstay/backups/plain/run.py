@@ -78,12 +78,12 @@ def rotate(
     clock: Clock,
     progress: Progress,
 ) -> Rotation:
-    """Take one backup and store it at each destination. A destination that could not be opened is passed as a failed
-    `Arrival`.
+    """Take one backup and store it at each destination. If the caller could not open a destination, it passes an
+    `Arrival` with the error instead.
 
-    Failures at individual destinations are returned in the report. Errors while saving or encrypting the snapshot are
-    raised before anything is uploaded. Raise `SnapshotInvalid` if the snapshot is smaller than `min_size`, or the first
-    error if no destination can be listed.
+    Failures at individual destinations are returned in the report, but the first failure is raised if none of the
+    destinations can be listed. Errors while saving or encrypting the snapshot are raised before anything is uploaded.
+    Raise `SnapshotInvalid` if the snapshot is smaller than `min_size`.
     """
     places = [_list(place) if isinstance(place, Destination) else place for place in destinations]
     failures = [place.failure for place in places if isinstance(place, Arrival) and place.failure is not None]

@@ -104,8 +104,8 @@ def bring(
     try:
         send()
     except errors.StorageFull:
-        # It is safe to delete expired backups before the new one is stored, because the newest valid backup is always
-        # kept.
+        # Free up space by deleting expired backups. This is safe even though the new backup has not been stored yet,
+        # because the newest valid backup is always kept.
         if not clean(destination, now, retention, parcel.cluster).removed:
             raise
         send()

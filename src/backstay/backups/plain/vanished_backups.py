@@ -11,8 +11,8 @@ def vanished_findings(subject: str, names: Collection[str], host: LastBackups | 
     """Return a warning if a destination is empty although this host has stored backups there. `names` lists the
     destination's files.
 
-    A plain destination needs no initialisation, so backups would otherwise be written silently to the mount point of an
-    unmounted disk.
+    This detects an unmounted disk. A plain destination needs no initialisation, so without the warning, backups would
+    be written to the empty mount point unnoticed.
     """
     if names or host is None or not host.read():
         return ()

@@ -66,8 +66,10 @@ def _replace(store: BlobStore, name: str, content: Content, sha256: str | None) 
 def write_off_files(
     repository: Repository, plan: RepairPlan, key: SigningKey, *, cluster: str, now: datetime, entropy: Entropy
 ) -> None:
-    """Record the lost files as written off so that the manifest chains are valid again. If all manifests of a chain (a
-    lineage) are lost, `cluster` is used as its cluster name.
+    """Record that the lost files have been acknowledged as unrecoverable (written off), so that the chains of backup
+    manifests are valid again.
+
+    A chain's cluster name is normally read from its manifests. If all of them are lost, `cluster` is used instead.
     """
     for name in plan.lost_holds:
         reason = f"replaces the damaged {name}, whose backups are unknown"
@@ -85,8 +87,8 @@ def write_off_files(
 
 
 def _close_gap(repository: Repository, gap: ManifestRange, key: SigningKey, *, cluster: str, now: datetime) -> None:
-    """Write an empty commit after lost manifests at the end of a manifest chain, so that a new backup does not reuse
-    the ID of a lost one.
+    """Prevent a new backup from reusing the ID of a lost one. If the last manifests of a chain are lost, their sequence
+    numbers would be used again, so an empty commit is written after them.
     """
     manifest = Manifest(
         lineage=gap.lineage,
@@ -118,8 +120,8 @@ def write_off_backups(repository: Repository, plan: RepairPlan, key: SigningKey,
             if not own:
                 continue
             _log.info("%s of %s", kind.__name__, ", ".join(point.id for point in own))
-            # Repeat the current retention window in this commit. The next retention plan reads the window from the last
-            # commit of each kind to detect whether the policy was shortened.
+            # Store the current retention period in this commit too. The next retention plan reads the period from the
+            # last commit of each kind, to detect whether the policy was shortened.
             promised = promised_before(plan.catalogue, own[0].cluster)
             window = int((promised.window if kind is Expiry else promised.history).total_seconds())
             change = kind(points=tuple(sorted(point.sequence for point in own)), plan="", reason=_REASON, window=window)

@@ -1,6 +1,6 @@
 """Find replacements for a repository's lost signed documents, and identify the manifests that cannot be replaced.
 
-A document with a valid signature is never replaced, because it may be correct and the replacement wrong.
+A document with a valid signature is never replaced, because that could overwrite a correct document with a wrong one.
 """
 
 import re
@@ -53,11 +53,11 @@ def repository_id(store: BlobStore) -> str | None:
 
 
 def overlay_documents(view: OverlayStore, copies: Sequence[BlobStore], prefixes: Sequence[str], own_id: str) -> None:
-    """Find documents under `prefixes` that are missing or corrupt in `view`, and overlay them with intact versions from
-    `copies`.
+    """Make `view` read its missing or corrupt documents from the stores in `copies` that have them intact. Only
+    documents under `prefixes` are considered.
 
-    Only documents of the repository `own_id` are used, because old object versions in a bucket may belong to an earlier
-    repository.
+    A document is used only if it belongs to the repository with the ID `own_id`, because old object versions in a
+    bucket may belong to an earlier repository.
     """
     for copy in copies:
         for blob in (blob for prefix in prefixes for blob in copy.list(prefix)):
@@ -89,8 +89,8 @@ def _belongs_to(store: BlobStore, name: str, own_id: str) -> bool:
 def overlay_manifests(
     repository: Repository, view: OverlayStore, copies: Sequence[BlobStore], seen: SeenManifests
 ) -> None:
-    """Add to `view` the lost manifests that exist in `copies`. A replacement must match any hash that was recorded by
-    the next manifest or by this host.
+    """Find lost manifests in the other repositories (`copies`) and make them available through `view`. If the next
+    manifest or this host has recorded a lost manifest's hash, the replacement must have that hash.
     """
     for gap in lost_manifests(repository, seen):
         prefix = f"{object_names.MANIFESTS}{gap.lineage}/"
@@ -112,9 +112,11 @@ def _recorded_sha256(repository: Repository, lineage: str, sequence: int, seen: 
 
 
 def lost_manifests(repository: Repository, seen: SeenManifests) -> tuple[ManifestRange, ...]:
-    """Return the ranges of manifests that are missing, corrupt or replaced and have not yet been written off.
+    """Return the ranges of backup manifests that are missing, corrupt or replaced. Manifests that have already been
+    recorded as permanently lost are omitted.
 
-    Raise `RepositoryNewer` if the format is too new, or `RepositoryRolledBack` if a trust document is missing.
+    Raise `RepositoryNewer` if the repository format is too new, or `RepositoryRolledBack` if a trust document is
+    missing.
     """
     accepted = written_off(repository)
     listed = listed_manifests(repository)
@@ -131,8 +133,8 @@ def lost_manifests(repository: Repository, seen: SeenManifests) -> tuple[Manifes
 
 
 def _missed_sequence(repository: Repository, lineage: str, seen: SeenManifests) -> int:
-    """Check the newest manifest that this host has seen in `lineage`. Return its sequence number if it is now missing
-    or has changed, or 0 otherwise.
+    """Check that the newest manifest that this host has seen in `lineage` (a chain of backups) is still in the
+    repository. Return the manifest's sequence number if it is now missing or has changed, or 0 if it is intact.
     """
     try:
         if lineage in seen:
@@ -166,8 +168,8 @@ def _intact_manifest(repository: Repository, lineage: str, sequence: int) -> Man
     try:
         return read_manifest(repository, lineage, sequence, None)
     except (errors.ObjectMissing, *BROKEN):
-        # The signer may be unknown only because the trust document that admitted it is missing. In that case, raise an
-        # error instead of treating the backup as lost.
+        # The signer may appear unknown only because the trust document that authorised its key is missing. If that
+        # document is missing, raise an error instead of treating the backup as lost.
         name = object_names.manifest(lineage, sequence)
         document = signed_document(repository.store, name)
         if document is not None and isinstance(number := document.fields.get("trust"), int):

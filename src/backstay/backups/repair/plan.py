@@ -52,7 +52,9 @@ _NOTES = (object_names.WRITE_OFFS, object_names.CONFIRMATIONS, object_names.RELE
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RepairPlan:
-    """The actions that a repair will take. `catalogue` lists the backups before any are written off."""
+    """The actions that a repository repair will take. `catalogue` lists the backups as they are before the repair
+    declares any of them lost.
+    """
 
     catalogue: Catalogue
     copy: Mapping[str, BlobStore]
@@ -63,8 +65,8 @@ class RepairPlan:
     write_off: tuple[Manifest, ...]
     drop_history: tuple[Manifest, ...]
     faded_extras: tuple[Manifest, ...]
-    """The extra backups in `drop_history`. They were taken to preserve revision history, so they should be copied from
-    another repository if possible.
+    """The extra (unscheduled) backups among those that will lose their revision history (`drop_history`). These backups
+    were taken to preserve that history, so they should be copied from another repository if possible.
     """
     bring_back: tuple[Manifest, ...]
     """The previously written-off backups whose files are available again."""
@@ -185,21 +187,25 @@ class _Files:
         """The SHA-256 of each intact file, keyed by file name."""
 
     def check_runs(self, point: Manifest) -> None:
-        # Original files that have been pruned are only needed if the file they were merged into is lost.
+        # Data files are pruned after they have been merged into another file. Check those pruned originals only if a
+        # current data file is lost, because they are not needed otherwise.
         results = [self.check(run.name, run.sha256) for run in point.runs]
         for run in _possible_runs(point):
             if run.name in self.sizes or not all(results):
                 self.check(run.name, run.sha256)
 
     def check(self, name: str, sha256: str) -> bool:
-        """Check whether the file is intact in the view, substituting an intact copy if necessary."""
+        """Check whether an intact version of the file is available. If the repository's version is corrupt but an
+        intact copy exists elsewhere, later reads use that copy.
+        """
         if name not in self.intact and (name, sha256) not in self._checked:
             self._checked.add((name, sha256))
             self._find(name, sha256)
         return self.intact.get(name) == sha256
 
     def _find(self, name: str, sha256: str) -> None:
-        # Try the view twice so that a single faulty transfer does not cause a backup to be written off.
+        # Read the file from the repository under repair twice, so that a single faulty transfer does not cause a backup
+        # to be declared lost.
         for store in (self._view, self._view, *self.copies):
             if stored_sha256(store, name, self._progress.advance) == sha256:
                 self.intact[name] = sha256
@@ -210,7 +216,9 @@ class _Files:
 
 
 def _found_again(repository: Repository, catalogue: Catalogue, files: _Files) -> tuple[Manifest, ...]:
-    """Return the backups written off by an earlier repair that can now be restored and have not been replaced."""
+    """Return the backups that an earlier repair declared lost but that can now be restored again. Backups that have
+    since been replaced are omitted.
+    """
     marks = {lineage.id: lineage.states.marks for lineage in catalogue.lineages}
     replaced = {point.original for point in catalogue.points}
     found = []

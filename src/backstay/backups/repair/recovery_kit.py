@@ -63,7 +63,7 @@ def open_remains(
 
 
 def _older_gaps(repository: Repository, gaps: Sequence[ManifestRange]) -> tuple[ManifestRange, ...]:
-    """Return the gaps that are followed by an existing manifest."""
+    """Return the ranges of missing manifests that are directly followed by a manifest that still exists."""
     listed = listed_manifests(repository)
     return tuple(gap for gap in gaps if gap.last + 1 in listed.get(gap.lineage, ()))
 
@@ -72,8 +72,8 @@ def _description(
     store: BlobStore, repository_id: str, roots: tuple[str, ...], trust: Trust, *, is_sealed: bool
 ) -> Description:
     if signed_document(store, object_names.DESCRIPTION) is None:
-        # Require encryption if the user supplied a private key. Otherwise, an attacker could forge backups without even
-        # knowing a recipient's public key.
+        # Treat the repository as encrypted if the user supplied a private key. If it were treated as unencrypted, an
+        # attacker could forge backups without even knowing a public key that they are encrypted to.
         return Description(
             repository=repository_id,
             created=trust.time,
@@ -116,7 +116,9 @@ def _newest_trust(store: BlobStore, repository_id: str, roots: tuple[str, ...]) 
 
 
 def _assumed_trust(store: BlobStore, repository_id: str) -> Trust:
-    """Build a substitute trust document that trusts every key that has signed a manifest."""
+    """Build a substitute for the repository's list of trusted keys (its trust document). The substitute trusts every
+    key that has signed a backup manifest.
+    """
     manifests: list[Manifest] = []
     for blob in store.list(object_names.MANIFESTS):
         if (position := object_names.parse_manifest_name(blob.name)) is not None:

@@ -1,9 +1,11 @@
 """Recover lost backups from another repository of the same cluster.
 
-The repositories in backstay.toml use different keys, so they have no files in common. However, `run` stores the same
-snapshot with the same timestamp in each of them, so the snapshot can be restored from another repository and stored
-again. The new backup starts a new lineage and references the lost backup, taking over its position in the history, its
-retention holds and its eligibility to expire.
+The files cannot be copied, because the repositories in backstay.toml use different keys and so have no files in common.
+However, `run` stores the same snapshot with the same timestamp in every repository. The snapshot can therefore be
+restored from another repository and stored again.
+
+The replacement backup starts a new lineage (chain of backups) and refers to the lost backup. It inherits the lost
+backup's position in the history, its retention holds and whether it may expire.
 """
 
 from collections.abc import Iterator, Sequence
@@ -42,18 +44,21 @@ class Transfer:
     source: Repository
     point: Manifest
     gaps: tuple[ManifestRange, ...]
-    """The ranges of lost manifests that may have included this backup."""
+    """The ranges of lost manifests, one of which may have been the manifest of this backup."""
     is_compared: bool
-    """Whether the backup has been compared with a later backup in `source`, which allows it to expire."""
+    """Whether the `source` repository has checked for data loss between this backup and a later one. If it has, this
+    backup is allowed to expire.
+    """
 
 
 def find_transfers(
     plan: RepairPlan, earlier: Sequence[Manifest], gaps: Sequence[ManifestRange], name: str, source: Repository
 ) -> list[Transfer]:
-    """Return the backups in `source` that can replace lost backups.
+    """Return the backups in the repository `source` that can replace lost backups.
 
-    A backup is lost if `plan` or an earlier repair wrote it off, or if its manifest falls within `gaps`. Extra
-    (unscheduled) backups that lose their revision history are also replaced if `source` still has that history.
+    A backup is lost if this repair (`plan`) or an earlier one declared it unrecoverable, or if its manifest is in one
+    of the missing ranges (`gaps`). An extra (unscheduled) backup that loses only its revision history is also replaced,
+    if `source` still has that history.
     """
     catalogue = plan.catalogue
     lost_ids = {point.id for point in plan.write_off}
@@ -76,10 +81,14 @@ def find_transfers(
 
 
 def _fits(point: Manifest, gap: ManifestRange, plan: RepairPlan) -> bool:
-    """Check whether `point` could have been in `gap`, based on the cluster and timestamps of the surrounding manifests."""
+    """Check whether the backup `point` could be one of the missing manifests in `gap`. Its cluster and timestamp must
+    be consistent with the manifests before and after the gap.
+    """
     around = next((lineage.manifests for lineage in plan.catalogue.lineages if lineage.id == gap.lineage), ())
     if not around:
-        return gap in plan.losses.manifests  # If the gap is from an earlier repair, its lineage has since expired.
+        # The chain of backups no longer has any manifests. If an earlier repair recorded the gap, the chain has since
+        # expired, so accept only gaps that this repair found.
+        return gap in plan.losses.manifests
     before = [own.time for own in around if own.sequence < gap.first and own.kind == BACKUP]
     after = [own.time for own in around if own.sequence > gap.last]
     is_between = max(before, default=point.time) <= point.time <= min(after, default=point.time)
@@ -114,8 +123,8 @@ def transfer_backups(
 
 
 def _lost_id(repository: Repository, transfer: Transfer) -> str:
-    """Return the ID of the backup that `transfer` replaces. The sequence number is 0 if the backup could have been any
-    of several lost manifests.
+    """Return the ID of the lost backup that `transfer` replaces. If several manifests were lost and the backup could
+    have been any of them, the ID has sequence number 0.
     """
     catalogue = read_catalogue(repository)
     for point in (*catalogue.expired, *catalogue.points):
@@ -127,7 +136,7 @@ def _lost_id(repository: Repository, transfer: Transfer) -> str:
 
 
 def _copy_holds(repository: Repository, new: Manifest, gaps: Sequence[ManifestRange], writer: Writer) -> None:
-    """Apply the lost backup's active retention holds to the new backup."""
+    """Copy the active retention holds of a lost backup to the backup that replaces it."""
     active = [hold for hold in read_holds(repository) if hold.is_active(writer.now)]
     if not active:
         return

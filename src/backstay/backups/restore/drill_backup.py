@@ -83,8 +83,9 @@ def drill_point(
 
 
 def _content_of(point: PointReader) -> Hashable:
-    """Return a cache key for a drill. It covers all inputs to the restored file and all values that the file is
-    compared with. `verify_records` checks the digests in the key.
+    """Return the key under which the result of a restore test (drill) is cached. The key covers everything that the
+    restored file is built from and every value that the file is checked against. The digests in the key are verified by
+    `verify_records`.
     """
     facts = point.facts
     entries = hashlib.sha256()
@@ -95,8 +96,10 @@ def _content_of(point: PointReader) -> Hashable:
 
 
 def _for_other_copy(report: DrillReport, read_seconds: float) -> DrillReport:
-    """Adapt a drill report for an identical backup in another repository. The duration is used as the restore time, so
-    it includes the skipped steps and any extra time needed to read from slower storage.
+    """Reuse the report of a restore test for an identical backup in another repository.
+
+    The reported duration is used as the restore time. It therefore includes the steps that were not repeated, plus the
+    extra reading time if this repository is slower.
     """
     restore_seconds = next(phase.seconds for phase in report.phases if phase.name == "restore")
     slower_by = max(0.0, read_seconds - restore_seconds)

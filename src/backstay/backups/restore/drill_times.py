@@ -51,7 +51,7 @@ def remember_times(state_directory: Path, times: DrillTimes, disk: Disk) -> None
 
 
 def recall_times(state_directory: Path, size: int) -> DrillTimes | None:
-    """Return the timings of the last drill of a database of roughly `size` bytes, or None if there are none."""
+    """Return the timings of the last restore test (drill) of a database of roughly `size` bytes, or None if there are none."""
     for similar in (size, size // 2, size * 2):
         with contextlib.suppress(OSError, ValueError, TypeError):
             times = DrillTimes(**json.loads(_path(state_directory, similar).read_bytes()))

@@ -60,9 +60,11 @@ def replay(source: Source, selections: Sequence[Selection], first: Revision, tra
 
 
 def continues(newer: Replay, newer_items: Iterable[KeyValue], older: Replay) -> bool:
-    """Check whether `newer` and `older` could belong to the same etcd revision history, judging by the selected keys.
+    """Check whether `newer` could be a continuation of the etcd revision history in `older`. Only the selected keys are
+    compared.
 
-    `newer_items` contains the keys of `newer` at revision `older.last`, or at `newer.first` if that is later.
+    `newer_items` must contain the keys of `newer` at the last revision of `older`. If `newer` starts after that
+    revision, pass the keys at its first revision instead.
     """
     if newer.last < older.last:
         return False
@@ -93,8 +95,9 @@ class Clock:
         return before, self._observations[index] if index < len(self._observations) else None
 
     def are_close(self, earlier: int, later: int) -> bool:
-        """Check whether two revisions were probably written within a minute of each other. Return False if there are
-        too few timestamps to estimate this, so that the user is asked.
+        """Check whether two revisions were probably written within a minute of each other.
+
+        If there are too few timestamps for an estimate, return False, which causes the user to be asked.
         """
         before, after = self.around(earlier)
         _, after_later = self.around(later)
@@ -112,16 +115,20 @@ class Clock:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KeyDeletion:
-    """The most recent deletion of a key. `item` is the key's value at revision `until`."""
+    """The most recent deletion of a key. `until` is the last revision at which the key is known to have existed, and
+    `item` is its value at that revision.
+    """
 
     item: KeyValue
     until: Revision
     history: int = 0
-    """The number of times etcd has been restored since the deletion. Revisions are only comparable between deletions
-    that have the same count.
+    """The number of times etcd has been restored from a backup since this deletion. The revisions of two deletions can
+    only be compared if this number is the same for both.
     """
     is_in_gap: bool = False
-    """Whether the deletion falls in a gap in the stored history. If so, it happened at an unknown time after revision `until`."""
+    """Whether the deletion happened during a gap in the stored revision history. If so, its time is unknown, except
+    that it was after revision `until`.
+    """
 
 
 def incidents(deletions: Iterable[KeyDeletion], clocks: Sequence[Clock]) -> list[list[KeyDeletion]]:
@@ -143,7 +150,7 @@ def _belongs_to(deletion: KeyDeletion, group: Sequence[KeyDeletion], clock: Cloc
     first = group[0]
     previous = group[-1]
     if deletion.history != first.history or deletion.item.create_revision > first.until:
-        return False  # These keys never existed at the same revision, as is typical of a queue.
+        return False  # This key and the group's first key never existed at the same time, as is typical of a queue.
     if deletion.is_in_gap or previous.is_in_gap:
         return (deletion.is_in_gap, deletion.until) == (previous.is_in_gap, previous.until)
     return clock.are_close(previous.until + 1, deletion.until + 1)

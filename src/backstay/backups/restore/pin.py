@@ -23,7 +23,9 @@ def kept_from_deletion(
 
 
 class _Renewing:
-    """A `Progress` wrapper that forwards each update and renews the backup's pin when necessary."""
+    """A `Progress` wrapper that keeps a backup from being pruned while it is read. It forwards each update and, when
+    necessary, renews the marker (pin) that protects the backup.
+    """
 
     def __init__(self, progress: Progress, pin: Pin) -> None:
         self._progress, self._pin = progress, pin

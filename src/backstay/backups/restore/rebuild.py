@@ -79,8 +79,9 @@ def rebuild(
         with point.watched(progress.advance):
             found = None
             if native.absent is None:
-                # The recorded SHA-256 of the file already covers the records. If it applies to this revision, the
-                # record digests are checked only during verification.
+                # At the backup's own revision, the rebuilt file is compared with a recorded SHA-256, which also covers
+                # the records. If that comparison applies, the separate record digests are checked only when the backup
+                # is being verified.
                 is_digested = point.has_digest and (not is_promised or is_verification)
                 found = sorted_point(point, at, spill, entropy, SilentProgress(), stack, is_digested=is_digested)
             records, leases = found or _sorted(point, at, spill, entropy, stack)
@@ -202,7 +203,8 @@ def _lease_of(record: StoredRecord) -> int:
 def _with_leases(
     entries: Iterable[BucketElement], attached: Set[int], granted: Mapping[int, int]
 ) -> Iterator[BucketElement]:
-    """Return the elements of all buckets other than `key`, adding any leases in `attached` that are missing.
+    """Return the elements of all buckets other than `key`. `attached` contains the IDs of the leases that keys are
+    attached to, and any of these that are missing are added to the lease bucket.
 
     `granted` maps lease IDs to their TTL in seconds, where known.
     """
@@ -249,7 +251,9 @@ class _Survivors:
 
     @property
     def recent(self) -> int:
-        """The number of main revisions above the compact revision that have a record."""
+        """The number of distinct revisions after the compact revision for which there is at least one record.
+        Sub-revisions are not counted separately.
+        """
         return len(self._mains)
 
 

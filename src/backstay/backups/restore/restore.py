@@ -90,8 +90,8 @@ class RestoredPoint:
     directory_plan: RestorePlan | None = None
     directory: snapshot_restore.RestoreResult | None = None
     closed_gaps: str = ""
-    """A notice from `describe_closed_gaps`. It is set only when restoring to a file, and only if gaps in the key
-    versions had to be closed.
+    """A notice that explains which records were omitted to remove gaps in the version numbers of keys. It is set only
+    when restoring to a file, and only if there were such gaps.
     """
 
 
@@ -160,7 +160,9 @@ def restore(
 
 
 class _Unproven(NamedTuple):
-    """A rebuilt backup whose file is still being read back. The result must not be published until `read_back` has verified it."""
+    """A file that has been rebuilt from a backup and is still being read back for verification. It must not be
+    published until `read_back` has verified it.
+    """
 
     file: DurableFile
     store: OpenedStore
@@ -201,8 +203,9 @@ def _place(plan: PointPlan) -> Path:
 
 
 def _require_room(plan: PointPlan, spilled: int, disk: Disk) -> None:
-    """Raise `TargetFull` if there is not enough disk space for the target and its temporary files. Except in a drill,
-    the check is skipped when restoring a revision other than the backup's own.
+    """Raise `TargetFull` if there is not enough disk space for the restored data and the temporary files.
+
+    A drill (restore test) always runs this check. Other restores run it only when restoring the backup's own revision.
 
     `spilled` is the size of the temporary sort file, which is deleted before the database is copied for additional
     members.
@@ -227,8 +230,10 @@ def _require_room(plan: PointPlan, spilled: int, disk: Disk) -> None:
 def _write(
     point: PointReader, plan: PointPlan, *, disk: Disk, entropy: Entropy, progress: Progress
 ) -> tuple[Rebuilt, bytes, int]:
-    """Write the snapshot file, verify it by reading it back, and then give it its final name. Return the rebuild
-    result, the SHA-256 and the revision of the last gap in key versions (0 if there is none).
+    """Write the snapshot file, verify it by reading it back, and then give it its final name.
+
+    Return the rebuild result, the file's SHA-256, and the last revision at which a key's version numbers have a gap (0
+    if there is no gap).
     """
     target = plan.target
     with (

@@ -22,8 +22,8 @@ from backstay.text.values import Revision
 
 @dataclass(frozen=True, slots=True)
 class ServerAnswer:
-    """A comparison between a value predicted from the file and the server's response. `answered` is None if the server
-    was not queried.
+    """One check of the server's response against the value predicted from the file. `answered` contains the response,
+    or None if the server was not queried.
     """
 
     what: str
@@ -36,7 +36,9 @@ class ServerAnswer:
 
 
 def unasked(result: RestoreResult, resources: Mapping[str, int]) -> tuple[ServerAnswer, ...]:
-    """Return the comparisons with no responses filled in, for a server that requires authentication."""
+    """Return the expected hash and key count without any actual values to compare them with. This is used if the server
+    cannot be queried because it requires authentication.
+    """
     return (
         ServerAnswer(_hash_name(result), _hash_text(result.hash, result.compact_revision), None),
         ServerAnswer("keys", str(sum(resources.values())), None),
@@ -60,7 +62,9 @@ def ask(client: Client, result: RestoreResult, resources: Mapping[str, int]) -> 
 
 
 def ask_counts(client: Client, result: RestoreResult, resources: Mapping[str, int]) -> tuple[ServerAnswer, ...]:
-    """Compare the key counts like `ask`, but skip HashKV, which requires etcd to read every value."""
+    """Compare the restored etcd's key counts with the expected ones. Unlike `ask`, this skips HashKV, which requires
+    etcd to read every value.
+    """
     counted = _count_served(client, Revision(result.hash_revision), resources)
     return (
         ServerAnswer("keys", str(sum(resources.values())), str(sum(counted.values()))),

@@ -38,7 +38,8 @@ def open_private(
     """
     with translated(directory), NamelessFile(directory) as nameless:
         if revision is not None and revision > point.facts.revision:
-            nameless.move_to_disk()  # The change archive may add an unbounded number of records.
+            # Use the disk instead of memory, because replaying the change archive can add any number of records.
+            nameless.move_to_disk()
         nameless.expect(point.facts.file.size)
         file = DurableFile(LocalDisk(), Held(directory, nameless.fileno()))
         with rebuilt_into(

@@ -61,10 +61,10 @@ def verify(
     drill: Drill | None = None,
     clock: Clock | None = None,
 ) -> RepositoryVerification:
-    """Verify the backups in `points` up to `level`, including a drill if `drill` is given.
+    """Verify the given backups up to `level`. If `drill` is given, also run a restore test.
 
-    If `clock` is given, each backup is timed and is pinned while it is rebuilt. Backups that have been pruned since
-    they were selected are skipped. Storage errors are propagated.
+    If `clock` is given, each verification is timed, and each backup is protected from deletion while it is rebuilt.
+    Backups that have been pruned since they were selected are skipped. Storage errors are propagated.
     """
     verifier = PointVerifier(repository, spill, entropy, progress)
     listed = verifier.listed

@@ -14,7 +14,7 @@ from backstay.repository.repository import Repository
 
 def archive_findings(repository: Repository, points: Sequence[Manifest]) -> Sequence[Finding]:
     """Read the archive batches that follow the backups in `points`, and return findings for corrupt or unreadable
-    batches. Batches that a repair has written off are not reported.
+    batches. Batches that a repair has already recorded as permanently lost are not reported.
     """
     timeline = Timeline(repository, points)
     batches = [batch for window in timeline.windows for batch in window.batches]

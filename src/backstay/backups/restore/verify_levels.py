@@ -56,11 +56,11 @@ _FILE_MISSING = "this backup file is missing from the repository"
 
 @dataclass(frozen=True, slots=True)
 class PointVerification:
-    """The result of verifying one backup: the level reached, the level requested and any findings. `server` describes
-    the etcd used for the drill.
+    """The result of verifying one backup: the verification level reached, the level requested and any findings.
+    `server` describes the etcd used for the restore test.
 
-    `seconds` is the duration, or None if it was not timed. If the backup reached `rebuilt`, all of its records were
-    read during that time, so the duration is an upper bound for a restore.
+    `seconds` is the duration of the verification, or None if it was not timed. Reaching the level `rebuilt` requires
+    reading all of the backup's records, so the duration is then an upper bound for the time that a restore takes.
     """
 
     manifest: Manifest
@@ -81,8 +81,8 @@ class PointVerification:
         return DRILLED if self.server and not self.findings else str(self.reached)
 
     def tried(self, level: str) -> str:
-        """Return the level that was actually attempted when `level` was requested. If a private key or etcd binary was
-        missing, this is only the level reached.
+        """Return the verification level that was actually attempted. This is normally the requested `level`. If
+        verification stopped early because a private key or etcd binary was missing, it is the level that was reached.
         """
         return level if any(finding.severity is Severity.ERROR for finding in self.findings) else self.level
 
@@ -121,8 +121,10 @@ class PointVerifier:
         return outcome
 
     def open_for_one_pass(self, point: Manifest) -> VerifyingReader | None:
-        """Verify the files that a restore does not read, and return a verifying reader for the rest. Return None if a
-        problem is found.
+        """Prepare to verify a backup in the same pass that restores it.
+
+        Files that a restore does not read are verified now. The returned reader verifies the other files as it reads
+        them. Return None if a problem is found.
         """
         manifest = as_promised(point, self.listed)
         others = replace(manifest, runs=tuple(run for run in manifest.runs if run.kind not in RESTORED_CLASSES))
@@ -196,8 +198,8 @@ class PointVerifier:
         return RUN_CHANGED.at(file.name, f"its SHA-256 checksum is {sha256}")
 
     def _check_authentic(self, manifest: Manifest) -> list[Finding]:
-        # The manifest's signature and its position in the chain were already checked when the catalogue was read.
-        # Any data files that do not match have been written off.
+        # The manifest's signature and its position in the chain were already checked when the catalogue was read. Data
+        # files whose hash differs from the manifest have been recorded as lost (written off), so skip them.
         runs = [run for run in manifest.runs if self._hashes[run.name] == run.sha256]
 
         def check() -> None:

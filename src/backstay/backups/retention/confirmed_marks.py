@@ -1,12 +1,14 @@
-"""Record the deletion marks that an operator has created or confirmed on this host with `backstay delete` (decision
-0100).
+"""Record locally which backups an operator has asked to delete with `backstay delete` (decision 0100).
+
+A backup is first marked for deletion in the repository and pruned later. The mark alone cannot be trusted, because an
+attacker with a host's signing key can create one too. The attacker cannot write to the host that prunes, however. A
+backup that the retention policy keeps is therefore pruned only if that host has a confirmation: a file which shows that
+an operator created or confirmed the mark there.
 
     STATE/confirmed-marks/<confirmation>               read by the host's scheduled runs
     STATE/maintainer/confirmed-marks/<confirmation>    read by maintenance runs and `retention sweep`
 
-A backup that the retention policy keeps can only be pruned if its mark is confirmed. An attacker with a host's signing
-key can create the same mark, but cannot write to the host that prunes. The agent's systemd unit cannot access the
-second directory, so it cannot make a maintenance run delete backups.
+The agent's systemd unit cannot access the second directory, so the agent cannot make a maintenance run delete backups.
 """
 
 import hashlib
@@ -21,15 +23,19 @@ lazy from backstay.durable import LocalDisk, write_durable
 
 
 def confirmation(backup: str, mark: str) -> str:
-    """Return the token with which a host confirms `mark` for one backup. It includes the backup's name because a mark
-    may also cover, or be copied to, other backups.
+    """Return the token that records an operator's confirmation, on this host, of the deletion mark on one backup.
+
+    The token depends on the backup's name as well as the mark, because the same mark may cover other backups or be
+    copied to them.
     """
     return hashlib.sha256(f"{backup} {mark}".encode()).hexdigest()
 
 
 def confirm_marks(state: Path, confirmations: Iterable[str]) -> None:
-    """Record these deletion marks as confirmed on this host. Raise `StateUnusable` if the directory cannot be created.
-    Write errors are propagated.
+    """Record on this host that an operator has confirmed the deletion of certain backups. A backup that the retention
+    policy keeps cannot be pruned without this confirmation.
+
+    Raise `StateUnusable` if the directory cannot be created. Write errors are propagated.
     """
     names = set(confirmations)
     for directory in (_directory(state, is_maintainer=False), _directory(state, is_maintainer=True)):
@@ -48,8 +54,8 @@ def confirm_marks(state: Path, confirmations: Iterable[str]) -> None:
 
 
 def confirmed_marks(state: Path, *, is_maintainer: bool = False) -> frozenset[str]:
-    """Return the tokens of the deletion marks confirmed on this host. If they cannot be read, return an empty set so
-    that the backups are kept.
+    """Return the tokens that record which backup deletions an operator has confirmed on this host. If the tokens cannot
+    be read, return an empty set so that the backups are kept.
     """
     try:
         return frozenset(os.listdir(_directory(state, is_maintainer=is_maintainer)))

@@ -1,6 +1,7 @@
 """Decide when to prune archive batches that are no longer needed for point-in-time recovery.
 
-Deleted batches are not recorded in a commit, because there are ten thousand per day and no manifest refers to them.
+Unlike the deletion of a backup, the deletion of a batch is not recorded in a repository commit. There are ten thousand
+batches per day, and no manifest refers to them.
 """
 
 from collections.abc import Collection, Mapping

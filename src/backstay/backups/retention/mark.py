@@ -41,8 +41,10 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class MarkResult:
-    """The IDs of the backups that were marked or undeleted (`points`), the new commits (`manifests`), and the IDs of
-    the backups whose revision history was dropped (`faded`).
+    """The result of marking backups for deletion, or of undeleting them.
+
+    `points` contains the IDs of the affected backups, and `manifests` contains the new commits. `faded` contains the
+    IDs of the backups whose revision history was dropped.
     """
 
     points: tuple[str, ...]
@@ -51,8 +53,8 @@ class MarkResult:
 
 
 def apply(repository: Repository, plan: Plan, key: SigningKey, *, now: datetime) -> MarkResult:
-    """Commit the changes in `plan`. In each lineage, one commit marks backups for deletion and another drops revision
-    history. No private key is needed.
+    """Apply a retention plan by writing commits to the repository. In each lineage (chain of backups), one commit marks
+    backups for deletion and another drops revision history. No decryption key is needed.
 
     Raise `RetentionRefused` if the plan failed a safety check, or `RetentionChanged` if other maintenance was committed
     after the plan was made. May also raise `SigningKeyInvalid` or `CommitLost`.
@@ -101,11 +103,11 @@ def apply(repository: Repository, plan: Plan, key: SigningKey, *, now: datetime)
 def mark_by_hand(
     repository: Repository, catalogue: Catalogue, points: Sequence[Manifest], key: SigningKey, *, now: datetime
 ) -> dict[str, Manifest]:
-    """Mark backups for deletion at the user's request, and return each backup's deletion mark keyed by backup ID.
-    Backups that were already marked manually are skipped. Errors are the same as for `apply`.
+    """Mark backups for deletion at the user's request. Return a mapping from each backup ID to the manifest that marks
+    it. Backups that were already marked manually are skipped. Errors are the same as for `apply`.
 
-    A mark that was set by the retention policy is replaced with a manual one, because policy marks are removed
-    automatically if retention is extended.
+    A backup that the retention policy has already marked is marked again manually. This is necessary because the
+    policy's marks are removed automatically if retention is extended.
     """
     require_maintainer(repository, key)
     marks: dict[str, Manifest] = {}
@@ -116,7 +118,8 @@ def mark_by_hand(
         deleted |= {point.sequence for point in lineage.states.swept}
         if unmarked := [point for point in own if point.sequence not in deleted]:
             cluster = unmarked[0].cluster
-            # The next retention plan compares its policy with this window.
+            # Carry the previous retention period over to this commit, because the next retention plan compares its
+            # policy with the period recorded here.
             window = promised_before(catalogue, cluster).window
             change = Expiry(_numbers(unmarked), BY_HAND, "a person has deleted it", int(window.total_seconds()))
             mark = commit_change(
@@ -196,10 +199,10 @@ def _commit_changes(
 
 
 def recallable(catalogue: Catalogue, sizes: Mapping[str, int]) -> tuple[Manifest, ...]:
-    """Return the backups that `undelete` accepts. These are the backups from `marked_points`, plus backups whose
-    revision history has been dropped but not yet deleted from storage.
+    """Return the backups whose deletion `undelete` can still undo.
 
-    `sizes` maps each stored data file to its size.
+    These are the backups that are marked for deletion (see `marked_points`), and the backups whose revision history has
+    been dropped but is still in storage. `sizes` maps each stored data file to its size.
     """
     originals = {manifest.id: manifest for lineage in catalogue.lineages for manifest in lineage.manifests}
     state_only = (
@@ -221,10 +224,11 @@ def commit_change(
     slots: tuple[SlotReference, ...] = (),
     only_after_backups: bool = True,
 ) -> Manifest:
-    """Commit a change to a lineage (a cluster's chain of manifests).
+    """Commit a change to a lineage (a cluster's chain of manifests), unless another process has made a conflicting
+    commit.
 
-    `since` is the sequence number of the last manifest that the caller read. Raise `RetentionChanged` if anything other
-    than a backup has been committed since then. If `only_after_backups` is false, a new backup also raises that error.
+    `since` is the sequence number of the last manifest that the caller read. Any later commit is a conflict and raises
+    `RetentionChanged`. New backups are the exception: they are tolerated unless `only_after_backups` is false.
     """
 
     def refuse_concurrent(manifest: Manifest) -> None:

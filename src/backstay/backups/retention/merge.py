@@ -44,7 +44,7 @@ _CHAIN = (ObjectClass.BASE, ObjectClass.STATE, ObjectClass.MERGED)
 @dataclass(frozen=True, slots=True)
 class MergeResult:
     """The result of a merge: the number of groups merged, the number of data files replaced, and their size before and
-    after. The host should save `merges` in its state.
+    after. `merges` is the verification status of the merged files, which the host should save in its state.
     """
 
     rows: int = 0
@@ -86,9 +86,11 @@ def plan_merge(
     largest: int | None = None,
     merges: MergeProofs | None = None,
 ) -> MergePlan:
-    """Find the groups of data files that can be merged. The lineages must be intact, and no private key is needed.
+    """Find the groups of data files that can be merged. The chains of backups in `lineages` must be intact. No private
+    key is needed.
 
-    Each group is at most `largest` bytes. Unverified merged files (`merges.doubtful`) are not merged again.
+    Each group is at most `largest` bytes. A merged file that has not been verified (`merges.doubtful`) is not merged
+    again.
     """
     by_lineage = {}
     for lineage in lineages:
@@ -132,10 +134,10 @@ def merge(
     epoch: EpochKey | None = None,
     proven: Collection[str] = (),
 ) -> MergeResult:
-    """Merge all eligible groups of data files, with one commit per backup lineage.
+    """Merge each eligible group of data files into one file, with one commit per lineage (chain of backups).
 
-    New files are encrypted with the key `epoch`, or with a new key if it is None. `proven` contains the IDs of the
-    groups that this host has already merged or verified.
+    `epoch` is the encryption key for the new files. If it is None, a new key is generated. `proven` contains the IDs of
+    the groups that this host has already merged or verified.
 
     May raise `LeaseHeld`, `LeaseLost`, `RetentionChanged`, `KeyUnavailable`, `SigningKeyInvalid`, a read error, or an
     error for a corrupt catalogue.
@@ -251,11 +253,12 @@ def _points_with(points: Sequence[Manifest], runs: Sequence[RunReference]) -> li
 def _require_coherent(
     repository: Repository, points: Sequence[Manifest], merged: Sequence[MergedRow], progress: Progress
 ) -> None:
-    """Verify a merge by reading all records of the newest and oldest backups that use the merged files. Raise
-    `PointUnproven` or a corruption error if the merge made one of them unreadable.
+    """Verify that merging data files has left the backups readable. This reads all records of the newest and the oldest
+    backup that use the merged files. Raise `PointUnproven` or a corruption error if the merge made one of them
+    unreadable.
 
-    A backup that was already unreadable before the merge may have been forged with a host's signing key, so it is
-    skipped and the next backup is read instead.
+    If a backup was already unreadable before the merge, it is skipped and the next backup is read instead. Such a
+    backup may have been forged with a host's signing key.
     """
     by_first_run = rows_by_first_run(merged)
     changed = [

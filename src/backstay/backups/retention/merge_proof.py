@@ -1,8 +1,9 @@
-"""Verify merged data files by reading them, because a signed commit alone does not justify deleting the original files.
+"""Verify a merged data file by reading it before the original files are deleted. The signed commit that records the
+merge is not sufficient evidence on its own.
 
-A host records the merges that it has performed or verified (see `backups.create.host_state`) and does not read them
-again. Verification requires a private key, so the original files are kept until a host with a private key has verified
-the merged file.
+Each host remembers the merges that it has performed or verified (see `backups.create.host_state`), and does not read
+those files again. Verification requires a private key, so the original files are kept until a host that has one has
+verified the merged file.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -33,8 +34,10 @@ _WRONG = (
 class MergeProofs:
     """The verification status of merged data files.
 
-    `rows` contains the IDs of the verified merges, and `unread` the merges that this host cannot decrypt. `doubtful`
-    contains the unverified merges whose original files still exist. `findings` describes the incorrect merges.
+    * `rows`: the IDs of the verified merges.
+    * `unread`: the merges that this host cannot decrypt.
+    * `doubtful`: the unverified merges whose original files still exist.
+    * `findings`: descriptions of the incorrect merges.
     """
 
     rows: frozenset[str]
@@ -46,8 +49,8 @@ class MergeProofs:
 def prove_rows(
     repository: Repository, lineages: Sequence[Lineage], sizes: Mapping[str, int], known: Collection[str]
 ) -> MergeProofs:
-    """Compare each merged data file with its original files, if they still exist. Merges listed in `known` are skipped.
-    Storage errors are propagated.
+    """Verify each merged data file by comparing it with the files that it was merged from, if they still exist. Merges
+    listed in `known` have already been verified and are skipped. Storage errors are propagated.
     """
     proven = set(known)
     unread = set[str]()
@@ -59,8 +62,8 @@ def prove_rows(
         for row in lineage.states.rows:
             if row.id in proven:
                 continue
-            # A merged file can replace earlier merged files. If an earlier one has not been verified yet, compare
-            # against the files that it replaced instead.
+            # A merged file is verified against the files that it replaced. One of those may itself be a merged file
+            # that has not been verified yet. In that case, use the files from which that earlier merge was built.
             points = points_by_run.get(row.run.name, ())
             originals_by_point = [(point, runs) for point in points if (runs := replaced_by(row, point, sizes, proven))]
             if not originals_by_point:
@@ -109,7 +112,8 @@ class Compactions:
 
     def _of(self, point: Manifest) -> int:
         if point.sequence not in self._known:
-            # Dropped revision history can be undeleted for as long as it is still stored.
+            # Revision history that has been marked for deletion can still be undeleted. Treat it as removed only if it
+            # is no longer stored.
             faded = point.is_state_only and not has_history(self._named[point.sequence], self._sizes)
             facts = facts_of(self._repository, replace(point, is_state_only=faded))
             self._known[point.sequence] = facts.compact_revision
@@ -117,7 +121,9 @@ class Compactions:
 
 
 def _require_recipients(repository: Repository, run: RunReference, originals: Sequence[RunReference]) -> None:
-    """Raise `PointUnproven` if a recipient can decrypt all of the original files but has no key slot for the merged file."""
+    """Check that merging does not lock out any recipient. Every recipient that can decrypt all of the original files
+    must also have a key slot (an encrypted copy of the key) for the merged file. Otherwise, raise `PointUnproven`.
+    """
     if not repository.is_sealed:
         return
     trusted = {recipient.id for recipient in repository.trust.recipients}

@@ -1,10 +1,12 @@
 """Apply object locks to the files of a new backup, and extend the locks if the backup must be kept longer than planned.
+The locks protect the backup even from an attacker whose credentials allow deletion.
 
-A lock's expiry depends on the object type and the retention policy (see `policy.retention.lock_expiry`). A backup that
-is on hold, or that has not yet been compared with a later backup, stays locked while that lasts, and so does its hold.
-Locks also protect against an attacker whose credentials allow deletion. If the storage does not support locks
-(docs/decisions/0051), this is reported and nothing is locked. `lock` and `extend` report failures as findings, so a
-backup succeeds even if it cannot be locked.
+A lock's expiry depends on the object type and the retention policy (see `policy.retention.lock_expiry`). A backup also
+stays locked for as long as it is on hold or has not been compared with a later backup to check for data loss. The hold
+itself stays locked too.
+
+If the storage does not support locks (docs/decisions/0051), this is reported and nothing is locked. `lock` and `extend`
+report failures as findings, so a backup succeeds even if it cannot be locked.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
@@ -47,11 +49,11 @@ class Locked:
 
 
 class _Span(NamedTuple):
-    """The lock period of an object.
+    """The period for which a repository object must be locked against deletion.
 
     * `start`: the time of the first backup that needs the object.
-    * `given`: the lock expiry for that first backup.
-    * `until`: the latest lock expiry that any backup requires.
+    * `given`: the lock expiry time that this first backup requires.
+    * `until`: the latest lock expiry time that any backup requires.
     """
 
     start: datetime
@@ -77,8 +79,9 @@ def lock_point(
 def extend_locks(repository: Repository, points: Iterable[Manifest], policy: Policy, *, now: datetime) -> Locked:
     """Extend the object locks of the retained backups if less than a quarter of the lock period remains.
 
-    An object stays locked for as long as the last backup that needs it, regardless of the object's age. The initial
-    expiry is computed from the manifests, so the storage is queried for the current lock only shortly before that time.
+    Several backups can share a file. Regardless of its age, the file stays locked for as long as the last backup that
+    needs it. The initial expiry of each lock can be computed from the backup manifests, so the storage is only asked
+    for the actual expiry shortly before that time.
     """
     store = repository.store
     if store.features().locks is Answer.NO:
@@ -105,10 +108,10 @@ def extend_locks(repository: Repository, points: Iterable[Manifest], policy: Pol
 
 
 def lock_holds(repository: Repository, now: datetime, *, renew_all: bool = False) -> Locked:
-    """Set or renew the object locks on each active retention hold and its backups.
+    """Set or renew the object locks on each active retention hold and on the backups that it protects.
 
-    The hold file is locked last, so its lock shows whether a renewal is due. Set `renew_all` to lock everything again
-    after files have been replaced.
+    The hold's own file is locked after its backups, so checking that one lock is enough to see whether a renewal is
+    due. Set `renew_all` to lock everything again after files have been replaced.
     """
     store = repository.store
     if store.features().locks is Answer.NO:
@@ -124,8 +127,8 @@ def lock_holds(repository: Repository, now: datetime, *, renew_all: bool = False
 
 
 def _lock_uncompared(repository: Repository, points: Sequence[Manifest], policy: Policy, now: datetime) -> None:
-    """Lock the expired backups that are kept because they have not been compared with a later backup. The initial lock
-    is short because the host that compares them may merely be late.
+    """Extend the storage lock on expired backups that are still waiting to be checked for data loss against a later
+    backup. The lock is short at first, because the host that performs the check may just be late.
     """
     old = [point for point in points[:-1] if lock_until("manifest", point.time, policy) <= now]
     waiting = uncompared_points(repository, read_catalogue(repository)) if old else frozenset()
@@ -148,12 +151,13 @@ def carry_locks(source: Repository, copy: Repository, now: datetime) -> Locked:
     try:
         if not catalogue.points or (source.store.locked_until(object_names.DESCRIPTION) or now) <= now:
             return Locked()
-    except errors.LockUnsupported, errors.StorageDenied:  # Credentials that cannot read locks will not have set any.
+    except errors.LockUnsupported, errors.StorageDenied:
+        # If these credentials cannot read object locks, they will not have set any, so there are none to copy.
         return Locked()
     active = _active_holds(copy, now)
     kept = uncompared_points(copy, catalogue).union(*(hold.points for hold in active))
-    # Lock the oldest backups first and each manifest last, so that the remaining backups are still detected after an
-    # interruption.
+    # Lock the oldest backups first, and each backup's manifest after its data files. If this is interrupted, the next
+    # run can then still detect which backups remain to be locked.
     new = takewhile(lambda point: is_behind(point.where), reversed(catalogue.points))
     points = [
         *(point for point in catalogue.points if point.id in kept and is_behind(point.where)),
@@ -180,8 +184,12 @@ def _root_documents(repository: Repository) -> tuple[str, ...]:
 
 
 def _present_slots(repository: Repository, listed: str) -> list[str]:
-    """If `listed` is a key slot (a data key encrypted to one recipient), return the slot names of the same data key for
-    all current recipients. This is needed because a manifest lists only the slots that existed when it was written.
+    """Return the names of the key slots that the current recipients need. A key slot is a data key encrypted to one
+    recipient.
+
+    `listed` is an object name from a manifest. If it is a key slot, the result has one name per current recipient for
+    the same data key. Otherwise, the result is empty. The manifest alone is not enough, because it lists only the slots
+    that existed when it was written.
     """
     if (epoch := object_names.slot_epoch(listed)) is None:
         return []
@@ -221,8 +229,10 @@ def _spans(points: Iterable[Manifest], policy: Policy) -> dict[str, _Span]:
 
 
 def _lock(store: BlobStore, wanted: Mapping[str, datetime]) -> Locked:
-    """Lock as many objects as possible, then raise the first error. Storage that does not support object locks is
-    reported in the result instead. Manifests are locked last because `lock_earlier` relies on their locks.
+    """Apply object locks to as many objects as possible, then raise the first error, if any. If the storage does not
+    support object locks, the result reports this and no error is raised.
+
+    Manifests are locked last because `lock_earlier` relies on their locks.
     """
     count = 0
     refusals = []
@@ -240,14 +250,18 @@ def _lock(store: BlobStore, wanted: Mapping[str, datetime]) -> Locked:
 
 
 def lock(repository: Repository, point: Manifest, new_runs: Collection[str], policy: Policy) -> tuple[Finding, ...]:
-    """Lock the objects added by a new backup, and any retention hold that it caused. Failures are returned as findings."""
+    """Apply object locks to the files that a new backup added to the repository. If the backup caused a retention hold,
+    lock that too. Failures are returned as findings instead of being raised.
+    """
     return _finding(repository, lambda: lock_point(repository, point, policy, new_runs)) or lock_held(
         repository, point.time
     )
 
 
 def lock_held(repository: Repository, now: datetime, *, renew_all: bool = False) -> tuple[Finding, ...]:
-    """Lock the active retention holds and their backups. Failures are returned as findings."""
+    """Apply object locks to the active retention holds and to the backups that they protect. Failures are returned as
+    findings instead of being raised.
+    """
     return _finding(repository, lambda: lock_holds(repository, now, renew_all=renew_all))
 
 
@@ -281,8 +295,8 @@ def extend(repository: Repository, points: Sequence[Manifest], policy: Policy, *
 def lock_merged(
     repository: Repository, points: Sequence[Manifest], earlier: Sequence[Manifest], policy: Policy, *, now: datetime
 ) -> tuple[Finding, ...]:
-    """Lock the data files that a merge has added to `points`. `earlier` contains the same backups before the merge.
-    Failures are returned as findings.
+    """Apply object locks to the new data files that were created by merging older files. `points` and `earlier` are the
+    same backups after and before the merge. Failures are returned as findings.
     """
     known = _spans(earlier, policy)
     wanted = {

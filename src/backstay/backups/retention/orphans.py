@@ -26,7 +26,9 @@ from backstay.repository.repository import Repository
 
 DOCUMENT_AGE = timedelta(days=30)
 EPOCH_AGE = timedelta(days=30)
-"""The minimum age of a key epoch before its slots can be deleted. A backup in progress never uses a key this old."""
+"""The minimum age of a data key (an epoch) before its encrypted copies (key slots) can be deleted. A backup in progress
+never uses a key this old.
+"""
 
 
 def find_leftovers(
@@ -82,7 +84,9 @@ def _unused_slots(
         try:
             header = decode_header(b"".join(repository.store.get(name, length=HEADER_SIZE)), name)
         except errors.ObjectDamaged, errors.BlobNotFound, errors.RepositoryNewer:
-            return  # The unreadable data file may need any of the key slots.
+            # Keep all key slots (wrapped encryption keys), because it is unknown which one this unreadable data file
+            # needs.
+            return
         unused_epochs.discard(header.epoch)
         if not unused_epochs:
             return

@@ -1,9 +1,8 @@
-"""Find the backups that also exist in another repository. If replication is required, a backup may be deleted from this
-repository only after it has been replicated.
+"""Find the backups that also exist in another repository. If replication is required, only these backups may be deleted
+from this repository.
 
-A replica contains the same backups with the same IDs. If a host backs up to several repositories at once, the backups
-have different IDs. They are then considered identical if they have the same cluster and time, because they come from
-the same snapshot.
+In a replica, backups keep their IDs and are matched by ID. A host can also back up to several repositories at once,
+which gives the same snapshot a different ID in each. Such backups are matched by their cluster and time.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -37,11 +36,12 @@ def held_by(points: Iterable[Manifest], other: Repository) -> frozenset[str]:
 
 
 def held_elsewhere(points: Sequence[Manifest], others: Iterable[Opened], *, promised: timedelta) -> frozenset[str]:
-    """Return the IDs of the backups that may be deleted because they exist in one of the `others` or do not need to be
-    replicated.
+    """Return the IDs of the backups that replication does not prevent from being deleted. A backup qualifies if any of
+    the following is true:
 
-    A backup does not need to be replicated if it is more than `promised` older than the newest backup, or if it is an
-    extra backup, which may exist in only one repository. An unreadable repository is treated as empty.
+    * It exists in one of the other repositories (`others`). An unreadable repository is treated as empty.
+    * It is older than the newest backup by more than the period `promised`.
+    * It is an extra (unscheduled) backup, which is allowed to exist in only one repository.
     """
     newest = max((point.time for point in points), default=None)
     removable = {point.id for point in points if newest is not None and newest - point.time > promised}

@@ -37,12 +37,14 @@ HEAD_LEVEL = "coherent"
 """The verification level that the newest backup must reach before older backups can be deleted."""
 
 _FEW = 3
-"""The number of deletions that never counts as too many for a scheduled plan. It is three because a daily, a weekly and
-a monthly backup can expire on the same night.
+"""The number of backups that a scheduled plan may always delete without being rejected for deleting too many. It is
+three because a daily, a weekly and a monthly backup can expire on the same night.
 """
 
 HISTORY_DELAY = timedelta(days=1)
-"""How long scheduled plans wait before dropping expired revision history, so that a single commit covers a whole day."""
+"""How long scheduled retention runs wait before dropping expired revision history. The delay lets them drop a whole
+day's history in a single repository commit.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,10 +54,11 @@ class Plan:
     * `decision` lists the backups to delete and the reasons for keeping the others.
     * `frees` lists the data files that no remaining backup needs.
     * `refused` lists the failed safety checks that block the plan.
-    * `remove_history_of` lists the retained backups that are older than the window in which every revision is kept.
-    * `links` lists the incremental files that are kept only because later backups depend on them. Merging could reduce
-      them to `merges` files.
-    * `heads` maps each lineage to its latest sequence number.
+    * `remove_history_of` lists the backups that are kept but lose their revision history, because they are older than
+      the period for which every revision is retained.
+    * `links` lists the incremental files that are kept only because later backups depend on them.
+    * `merges` is the number of files to which merging could reduce those incremental files.
+    * `heads` maps each backup chain (lineage) to its latest sequence number.
     """
 
     repository: str
@@ -198,8 +201,8 @@ def lost_archive(repository: Repository, catalogue: Catalogue, plan: Plan) -> Se
 
 
 def promised_before(catalogue: Catalogue, cluster: str = "") -> Reach:
-    """Return the retention windows recorded in the newest `Expiry` and `Fade` commits. A window is zero if there is no
-    such commit.
+    """Return the retention periods that were last recorded for backups and for their revision history. They are read
+    from the newest `Expiry` and `Fade` commits respectively. A period is zero if there is no such commit.
     """
 
     def newest(kind: type[Expiry | Fade]) -> timedelta:
@@ -227,9 +230,10 @@ def point_of(
 ) -> Point:
     """Convert a manifest to the `Point` type used by retention policies.
 
-    `stored` is the manifest's storage object and `level` is the rank of the backup's verification level. `parents` maps
-    each backup chain (lineage) to the chain that it continues. It comes from `Catalogue.parents_among`, because the
-    backup that records this link is usually deleted early.
+    * `stored`: the manifest's object in storage.
+    * `level`: the rank of the backup's verification level.
+    * `parents`: maps each chain of backups (lineage) to the chain that it continues. The backup that records this link
+      is usually deleted early, so the caller gets the mapping from `Catalogue.parents_among`.
     """
     original, _ = manifest.original
     return Point(
@@ -256,7 +260,7 @@ def _two_newest(manifests: Sequence[Manifest]) -> set[str]:
 
 
 def _points_to_keep(manifests: Sequence[Manifest], decision: Decision) -> tuple[Manifest, ...]:
-    """Return the backups that are kept, including those that the decision does not cover."""
+    """Return the backups to keep. This includes any backup that the retention decision does not mention."""
     remove = {point.id for point in decision.drop}
     return tuple(manifest for manifest in manifests if manifest.id not in remove)
 
@@ -272,8 +276,10 @@ def _find_expired_history(
     together: timedelta,
     policy: Policy,
 ) -> tuple[Point, ...]:
-    """Return the backups whose revision history can be dropped. A cluster is skipped until its oldest history has been
-    expired for at least the duration `together`.
+    """Return the backups whose revision history can be dropped.
+
+    History is dropped for several backups at once: a cluster is skipped until its oldest history has been expired for
+    at least the period given in `together`.
     """
     with_history = {manifest.id: manifest for manifest in manifests if manifest.of_kind(ObjectClass.HISTORY)}
     expired = [point for point in fading_points(decision) if point.id in with_history]

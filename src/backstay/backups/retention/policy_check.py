@@ -69,7 +69,9 @@ def marked_points(catalogue: Catalogue, sizes: Mapping[str, int]) -> tuple[Manif
 
 
 def read_marked_points(repository: Repository, catalogue: Catalogue) -> tuple[Manifest, ...]:
-    """Return the result of `marked_points`, listing the stored data files first if necessary."""
+    """Return the backups that are marked for deletion, plus those that are recorded as pruned but whose files still
+    exist. The stored data files are listed only if necessary.
+    """
     return marked_points(catalogue, stored_runs(repository) if catalogue.swept else {})
 
 
@@ -84,8 +86,10 @@ def judge(
     cluster: str = "",
     kept: Kept | None = None,
 ) -> Judgement:
-    """Evaluate `policy` for the backups in `manifests` that belong to `cluster`, or for all of them if `cluster` is
-    empty. Backups of other clusters keep their revision history.
+    """Apply the retention `policy` to the backups in `manifests` and return what to keep.
+
+    If `cluster` is given, only that cluster's backups are evaluated, and the revision history of all other backups is
+    kept.
     """
     parents = catalogue.parents_among(manifests)
     levels = {name: rank(point.level) for name, (_, point) in newest_by_point(facts).items()}
@@ -118,8 +122,8 @@ def disputed_points(
     cluster: str,
     confirmed: Collection[str] = (),
 ) -> tuple[Manifest, ...]:
-    """Return the backups of `cluster` that are pending deletion but should be kept, either because `policy` retains
-    them or because they have not been compared with a later backup.
+    """Return the backups of `cluster` that are pending deletion but should be kept. A backup should be kept if `policy`
+    retains it, or if no later backup has been compared with it to check for data loss.
 
     Backups that are already lost, or that an operator deleted on this host, are not included.
     """
@@ -136,13 +140,17 @@ def disputed_points(
 
 
 def deleted_by_hand(catalogue: Catalogue, confirmed: Collection[str]) -> set[str]:
-    """Return the IDs of the backups whose current deletion mark has been confirmed on this host."""
+    """Return the IDs of the backups that an operator deleted on this host. The host keeps a token for each such request
+    (`confirmed`), and the token must match the commit that currently marks the backup for deletion.
+    """
     marks = all_marks(catalogue) if confirmed else {}
     return {name for name, mark in marks.items() if confirmation(name, mark.sha256) in confirmed}
 
 
 def with_good_successor(repository: Repository, catalogue: Catalogue, points: Sequence[Manifest]) -> set[str]:
-    """Return the IDs of the backups in `points` that are followed by a retained backup with no known problems."""
+    """Return the IDs of the backups in `points` for which a good later backup exists. A good backup is one that is
+    retained and has no known problems.
+    """
     if not points:
         return set()
     bad = failed_points(read_facts(repository)) | {point.id for point in damaged_points(repository, catalogue.points)}
@@ -151,12 +159,14 @@ def with_good_successor(repository: Repository, catalogue: Catalogue, points: Se
 
 
 def marks_of(catalogue: Catalogue, commits: Collection[str]) -> Mapping[str, Manifest]:
-    """Return the entries of `all_marks` whose commit has a SHA-256 listed in `commits`."""
+    """Return the backups that the given commits marked for deletion, as a mapping from backup ID to commit. `commits`
+    contains the SHA-256 hashes of the commits.
+    """
     return {name: mark for name, mark in all_marks(catalogue).items() if mark.sha256 in commits}
 
 
 def all_marks(catalogue: Catalogue) -> dict[str, Manifest]:
-    """Return the commit that marked each backup for deletion, keyed by backup ID."""
+    """Map the ID of each backup that is marked for deletion to the repository commit that marked it."""
     return {
         f"{lineage.id}-{sequence}": mark
         for lineage in catalogue.lineages
@@ -173,11 +183,11 @@ def overdue_points(
     *,
     cluster: str,
 ) -> tuple[Manifest, ...]:
-    """Return the backups of `cluster` that expired under `policy` at least `after` ago. Return an empty tuple if any
-    backup has been pruned since then.
+    """Return the backups of `cluster` that are overdue for pruning. A backup is overdue if it has been expired under
+    `policy` for at least the duration `after`. If any backup was pruned during that period, return an empty tuple.
 
-    The period is measured back from the second newest backup, because there may have been no opportunity to prune
-    during a pause or between weekly backups.
+    The period is measured back from the second newest backup rather than from now, because there may have been no
+    opportunity to prune during a pause or between weekly backups.
     """
     points = sorted((point for point in (*catalogue.points, *catalogue.expired) if point.cluster == cluster), key=_TIME)
     if len(points) < 2:
@@ -201,11 +211,13 @@ def overdue_points(
 def notice(
     repository: Repository, catalogue: Catalogue, own_marks: Collection[str] = (), confirmed: Collection[str] = ()
 ) -> str:
-    """Return a warning if the pending deletions look like a mistake or an attack, or an empty string otherwise.
+    """Return a warning if the pending backup deletions look like a mistake or an attack, or an empty string otherwise.
 
-    Normal maintenance marks only a few backups at a time, and a normal prune selects only marked backups and deletes
-    them immediately. The warning does not block deletion, but each prune re-evaluates the backups. `own_marks` lists
-    the commits made by this host.
+    Normally, maintenance marks only a few backups for deletion at a time. A prune then selects only marked backups and
+    deletes them immediately. Anything else is suspicious. The warning does not block deletion, but each prune
+    re-evaluates the backups.
+
+    `own_marks` lists the commits made by this host.
     """
     if not catalogue.expired and not catalogue.swept:
         return ""

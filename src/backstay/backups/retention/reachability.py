@@ -31,7 +31,7 @@ ORPHAN_AGE = timedelta(hours=96)
 """The minimum age of an unreferenced data file before it is deleted. A newer file may belong to an upload in progress."""
 MANIFEST_AGE = timedelta(days=7)
 FOREIGN_AGE = timedelta(days=30)
-"""The minimum age at which a data file is deleted if its backup chain (lineage) has no manifests."""
+"""How old a data file must be before it is deleted, if it belongs to a chain of backups (a lineage) that has no manifests."""
 MOST_RUNS = 100_000
 """The maximum number of data files that one prune deletes from a lineage, because they must all be listed in a single
 signed document. Later prunes delete the rest.
@@ -42,9 +42,9 @@ _MANIFESTS_WORTH_A_COMMIT = 100
 class FloorPlan(NamedTuple):
     """The plan for deleting old manifests.
 
-    `floor` is the first manifest that is still needed, which the next commit records. `keep_from` is the sequence
-    number of the first manifest to keep. If `is_new` is set, the floor has been raised and needs a commit even if
-    nothing else changes.
+    * `floor`: the oldest manifest that is still needed. The next commit records it
+    * `keep_from`: the sequence number of the oldest manifest to keep
+    * `is_new`: whether `floor` has moved forward. If so, a commit is needed to record it even if nothing else changes
     """
 
     floor: Floor | None
@@ -54,8 +54,8 @@ class FloorPlan(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LineagePlan:
-    """The objects that a prune deletes from one lineage. Each backup and data file must be declared in a commit before
-    it is deleted.
+    """The objects that a prune deletes from one lineage (a chain of backups). Before a backup or data file is deleted,
+    its deletion must be declared in a commit to the repository.
     """
 
     lineage: str
@@ -69,25 +69,28 @@ class LineagePlan:
     remove_runs: tuple[Blob, ...]
     remove_manifests: tuple[str, ...]
     undeclared_points: tuple[Manifest, ...]
-    """The backups in `remove_points` that have not been declared by an earlier prune."""
+    """The backups in `remove_points` whose deletion has not already been recorded in the repository by an earlier prune."""
     undeclared_runs: tuple[str, ...]
     floor: Floor | None
     is_floor_new: bool
 
     @property
     def needs_commit(self) -> bool:
-        """Whether the prune deletes anything that has not yet been declared in a commit."""
+        """Whether the prune must first write a repository commit, because it deletes something that no earlier commit
+        has recorded for deletion.
+        """
         return bool(self.undeclared_points or self.undeclared_runs or self.is_floor_new)
 
 
 @dataclass(frozen=True, kw_only=True)
 class Inventory:
-    """The repository state that a prune has read: the stored objects by name, and the IDs of the backups that are held
-    or in use (`pinned`).
+    """The state of a repository as read by a prune.
 
-    `protected` maps backups that are kept despite a deletion mark to the reason. Backups in `protected_history` keep
-    their revision history. `proven` contains the IDs (`MergedRow.id`) of the merges that have been verified against
-    their original files.
+    * `stored`: the stored objects, by name.
+    * `held`, `pinned`: the IDs of the backups that are on hold and in use, respectively.
+    * `protected`: the backups that are kept even though they are marked for deletion, each with the reason.
+    * `protected_history`: the backups whose revision history is kept.
+    * `proven`: the IDs (`MergedRow.id`) of the merged data files that have been verified against the original files.
     """
 
     now: datetime
@@ -99,20 +102,27 @@ class Inventory:
     protected_history: Collection[str] = ()
     proven: Collection[str] = ()
     writer: str = ""
-    """The public key of the maintenance host. It is empty for a replica, because pruning a replica does not write commits."""
+    """The public key of the maintenance host. It is empty when pruning a replica of another repository, because no
+    commits are written there.
+    """
     batches: Collection[str] = ()
     """The names of all archive batches. Their deletion is decided by `unneeded_batches` instead of this module."""
     continuing: Collection[str] = ()
-    """The backup chains (lineages) that continue an earlier chain that still has backups."""
+    """The lineages (chains of backups) whose parent lineage still contains backups."""
     uncompared: Collection[str] = ()
-    """The IDs of the backups that cannot expire because they have not been compared with a later backup."""
+    """The IDs of the backups that cannot expire yet, because they have not been compared with a later backup to check
+    for data loss.
+    """
     deleted_by_hand: Collection[str] = ()
-    """The IDs of the backups that an operator deleted on this host, provided that a good later backup exists. They can
-    be pruned regardless of the retention policy and without a comparison with a later backup.
+    """The IDs of the backups that an operator deleted manually on this host. A backup is listed only if a good later
+    backup exists.
+
+    These backups can be pruned even if the retention policy would keep them, and even if they have not been compared
+    with a later backup.
     """
     proofs: Collection[str] = ()
-    """The IDs of the manifests that record a successful comparison with an existing backup. They are kept because that
-    backup cannot expire without the comparison result.
+    """The IDs of the manifests that must be kept because they record that an existing backup passed its data loss
+    check. Without that record, the backup could not expire.
     """
 
     @cached_property
@@ -139,7 +149,7 @@ def plan_lineage(lineage: Lineage, inventory: Inventory) -> LineagePlan:
     """Decide what to keep and what to delete in `lineage`, which must be intact."""
     states = lineage.states
     manifests = {manifest.sequence: manifest for manifest in (*lineage.manifests, *lineage.ignored)}
-    # An earlier prune declared these backups as deleted but did not remove them.
+    # An earlier prune recorded these backups as deleted but did not remove their files.
     declared = still_readable(states, inventory.sizes)
 
     keep = list(states.points)
@@ -177,8 +187,8 @@ def plan_lineage(lineage: Lineage, inventory: Inventory) -> LineagePlan:
 
 
 def _reason_to_keep(point: Manifest, mark: Manifest, inventory: Inventory) -> str:
-    """Return the reason for keeping a backup that the commit `mark` has marked for deletion, or an empty string if it
-    can be deleted.
+    """Return the reason why a backup that is marked for deletion must still be kept, or an empty string if it can be
+    deleted. `mark` is the manifest that marked the backup for deletion.
     """
     if point.id in inventory.held:
         return "protected by a hold that is still active, or by one that ended less than a day ago"
@@ -199,7 +209,9 @@ def _reason_to_keep(point: Manifest, mark: Manifest, inventory: Inventory) -> st
 
 
 def _has_expired_history(point: Manifest, lineage: Lineage, inventory: Inventory) -> bool:
-    """Check whether a commit has dropped the backup's revision history and the history is no longer protected from deletion."""
+    """Check whether the backup's revision history can be deleted. This requires that maintenance has marked the history
+    for removal, that the grace period has passed, and that nothing else, such as a hold, protects the history.
+    """
     if not point.is_state_only:
         return False
     protections = (inventory.held, inventory.pinned, inventory.uncompared, inventory.protected_history)
@@ -220,7 +232,9 @@ def _find_used_runs(
     keep: Collection[Manifest],
     state_only: Collection[Manifest],
 ) -> set[str]:
-    """Return the names of the data files to keep. The history files of the backups in `state_only` are not included."""
+    """Return the names of the data files that pruning must keep. The backups in `state_only` are kept without their
+    revision history, so their history files are omitted.
+    """
     old_merges = {row.id for row in lineage.states.rows if inventory.age(manifests[row.sequence]) >= inventory.grace}
     trusted_merges = old_merges.intersection(inventory.proven)
     state_only_ids = {point.id for point in state_only}
@@ -229,8 +243,8 @@ def _find_used_runs(
     for point in keep:
         used.update(run.name for run in point.runs)
         used.update(run.name for run in as_stored(point, inventory.sizes, trusted_merges).runs)
-        # A commit may have dropped a backup's history incorrectly, so take the history files from the backup's original
-        # manifest.
+        # Take the list of revision history files from the backup's original manifest, because a later commit may have
+        # dropped the backup's history by mistake.
         original = manifests[point.sequence]
         if point.id not in state_only_ids:
             used.update(_history_runs(original))
@@ -262,12 +276,12 @@ def _first_used_manifest(
 ) -> int:
     used = {point.sequence for point in keep}
     used.update(row.sequence for row in lineage.states.rows if row.run.name in used_runs)
-    # The first manifest that references a data file also lists its key slots, and that list is needed to detect a
-    # corrupt slot.
+    # Keep every manifest that introduced a data file that is still in use. That manifest lists the file's key slots
+    # (its encrypted data keys), and the list is needed to detect a corrupt slot.
     used.update(number for number, manifest in manifests.items() if any(run.name in used_runs for run in manifest.runs))
     used.update(number for number, manifest in manifests.items() if manifest.id in inventory.proofs)
-    # Keep the link to the parent lineage. Otherwise, the policy would treat the parent as a separate cluster and keep
-    # its last backup forever.
+    # Keep the manifest that links this chain of backups (lineage) to the earlier chain that it continues. Without the
+    # link, the retention policy would treat the earlier chain as a separate cluster and keep its last backup forever.
     if lineage.id in inventory.continuing and lineage.branching is not None:
         used.add(lineage.branching.sequence)
     return min(used, default=lineage.last)
@@ -276,11 +290,13 @@ def _first_used_manifest(
 def _plan_floor(
     lineage: Lineage, manifests: Mapping[int, Manifest], inventory: Inventory, *, first_used: int
 ) -> FloorPlan:
-    """Choose the manifest floor, below which manifests are deleted. The floor is raised only if that frees many
-    manifests or all of the unused ones.
+    """Decide which old manifests to delete by choosing the floor: the sequence number below which manifests are
+    deleted.
+
+    The floor is raised only if that allows many manifests, or all of the unused ones, to be deleted.
     """
-    # A written-off gap does not start a new chain segment, because a floor there would discard the manifests before the
-    # gap.
+    # Do not split the chain at manifests that were written off (recorded as lost). A split could place the floor at
+    # that gap, which would delete the manifests before it.
     part_starts = [number for number in manifests if number - 1 not in manifests and number not in lineage.bridged]
     last_part = max(part_starts)
     current = _current_floor(lineage, manifests, inventory.writer)
@@ -290,8 +306,8 @@ def _plan_floor(
         unchanged = FloorPlan(floor=current, keep_from=current.sequence)
 
     if first_used < last_part:
-        # The floor cannot be raised because a required manifest precedes a gap in the chain. Only manifests before the
-        # previous gap can be deleted.
+        # A manifest that is still needed comes before a gap in the chain, so the start of the chain (the floor) cannot
+        # be moved forward. Only the manifests before the previous gap can be deleted.
         if current is None:
             return unchanged
         return FloorPlan(floor=current, keep_from=max(number for number in part_starts if number <= first_used))
@@ -310,8 +326,11 @@ def _plan_floor(
 
 
 def _current_floor(lineage: Lineage, manifests: Mapping[int, Manifest], writer: str) -> Floor | None:
-    """Return the manifest floor of the last prune if `writer` signed it. Another host's floor is not reused because the
-    chain would lose its starting point if that host were revoked.
+    """Return the oldest manifest that the last prune recorded as required (the floor), provided that `writer` signed
+    that prune.
+
+    The floor is the starting point of the manifest chain. A floor recorded by another host is not reused, because
+    revoking that host would leave the chain without a starting point.
     """
     for commit in reversed(lineage.manifests):
         if not isinstance(commit.change, Sweep):

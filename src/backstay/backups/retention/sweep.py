@@ -73,8 +73,10 @@ class ClusterPolicy:
 
 @dataclass(frozen=True, slots=True)
 class SweepPlan:
-    """The plan for a prune. `orphans` lists the data files of lineages that have no manifest, and `batches` lists the
-    archive batches that are no longer needed.
+    """The plan for pruning a repository.
+
+    `orphans` lists the data files that belong to a backup chain (lineage) without any manifests. `batches` lists the
+    change archive files that are no longer needed.
     """
 
     lineages: tuple[LineagePlan, ...]
@@ -88,7 +90,7 @@ class SweepPlan:
 
     @property
     def waiting(self) -> tuple[tuple[str, str], ...]:
-        """The ID of each marked backup that is not being deleted yet, paired with the reason."""
+        """The backups that are marked for deletion but are not being deleted yet, as (ID, reason) pairs."""
         return tuple(item for lineage in self.lineages for item in lineage.keep_reasons.items())
 
     @property
@@ -111,8 +113,8 @@ class SweepPlan:
 
 @dataclass(frozen=True, slots=True)
 class SweepResult:
-    """The result of a prune. `points` contains the IDs of the deleted backups, and `locked` the objects that the
-    storage refused to delete.
+    """The result of a prune. `points` contains the IDs of the deleted backups. `locked` contains the names of the files
+    that the storage refused to delete.
     """
 
     points: tuple[str, ...] = ()
@@ -126,7 +128,7 @@ class SweepResult:
     waiting: tuple[tuple[str, str], ...] = ()
     """The ID of each marked backup that was not deleted, paired with the reason."""
     refused: tuple[str, ...] = ()
-    """The objects in `locked` whose deletion was denied even though they have no known object lock."""
+    """The files in `locked` that the storage refused to delete even though they are not known to have an object lock."""
 
     def refusals(self, repository: str) -> tuple[Finding, ...]:
         """Return a finding if the storage for `repository` denied a deletion."""
@@ -256,8 +258,10 @@ def _declare(repository: Repository, plan: SweepPlan, key: SigningKey, lease: Ma
 
 
 class _Sweeper:
-    """Deletes the objects in a prune plan. If `only_declared` is set, this prune has not committed anything, so it
-    deletes only the objects declared by earlier prunes.
+    """Deletes the objects in a prune plan.
+
+    A prune lists objects in a signed commit before it deletes them. `only_declared` is set if this prune has not made a
+    commit, and restricts it to the objects that earlier prunes listed.
     """
 
     def __init__(
@@ -274,8 +278,8 @@ class _Sweeper:
         self._deleted: set[str] = set()
 
     def execute(self, plan: SweepPlan) -> SweepResult:
-        # A reader may have pinned a backup since the plan was made, in which case its data files, manifests and key
-        # slots must be kept.
+        # Since the plan was made, a reader may have pinned a backup to protect it from deletion. The data files,
+        # manifests and key slots of such a backup must be kept.
         pinned = pinned_points(self._repository.store, self._lease.now())
         pinned_runs = self._runs_of(pinned)
         pinned_lineages = {point.lineage for point in plan.remove_points if point.id in pinned}
@@ -420,8 +424,8 @@ def _with_policies(
     facts: Sequence[Fact],
     policies: Sequence[ClusterPolicy],
 ) -> Inventory:
-    """Return `inventory` updated with the backups and history that the policies protect. Backups of a cluster that has
-    no policy are kept in full.
+    """Return a copy of `inventory` that lists the backups and the revision history that the retention policies protect.
+    If a cluster has no policy, all of its backups are kept, including their history.
     """
     judged_clusters = {entry.cluster for entry in policies}
     others = (point for point in points if judged_clusters.isdisjoint(("", point.cluster)))
@@ -438,8 +442,10 @@ def _with_policies(
 
 
 def _find_orphans(catalogue: Catalogue, inventory: Inventory) -> Iterator[str]:
-    """Yield old data files from lineages that have no manifest. Their deletion cannot be declared in a commit, so a
-    much higher minimum age applies.
+    """Yield old data files that belong to a backup chain (lineage) without any manifests.
+
+    Deletions are normally recorded in a manifest of the same chain. That is not possible for these files, so they must
+    be much older before they are deleted.
     """
     known = {lineage.id for lineage in catalogue.lineages if lineage.last}
     for name, blob in inventory.stored.items():

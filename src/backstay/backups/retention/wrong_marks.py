@@ -1,8 +1,8 @@
-"""Classify deletion marks on backups that the retention policy keeps: a mark was either set under an earlier, shorter
-policy or may be an attack.
+"""Explain why a backup is marked for deletion even though the retention policy would keep it. Either it was marked
+under an earlier, shorter policy, or the mark may be an attack.
 
-Only this host's local state is trusted to explain a mark. The policy recorded in a commit is ignored because an
-attacker with a signing key can forge it.
+Only this host's local state is trusted as evidence of an earlier policy. The policy recorded in the repository commit
+is ignored, because an attacker with a signing key can forge it.
 """
 
 from collections.abc import Callable, Collection, Sequence
@@ -18,8 +18,8 @@ lazy from backstay.backups.retention.policy_check import all_marks, marks_of
 
 @dataclass(frozen=True, slots=True)
 class PreviousPolicy:
-    """The retention policy used in this host's last check. `until` is the time when backstay.toml was last changed, so
-    the policy cannot have been in effect any later.
+    """The retention policy that applied when this host last checked. It cannot have been in effect after `until`, the
+    time at which backstay.toml was last changed.
     """
 
     policy: Policy
@@ -31,11 +31,15 @@ class WrongMarks:
     """The backups that are marked or recorded as deleted even though the retention policy keeps them."""
 
     outdated: tuple[Manifest, ...]
-    """The backups that were marked by this host, or by another host in accordance with this host's previous policy."""
+    """The backups whose deletion marks are explained by an earlier retention policy. Either this host marked them for
+    deletion, or another host did so in line with this host's previous policy.
+    """
     disputed: tuple[Manifest, ...]
-    """The backups whose deletion marks cannot be explained by an earlier policy."""
+    """The backups that are marked for deletion although no earlier retention policy explains it, which may indicate an attack."""
     inherited: tuple[Manifest, ...]
-    """The commits in which other hosts marked the `outdated` backups, excluding commits that this host has already recorded."""
+    """The commits in which other hosts marked the backups in `outdated` for deletion. Commits that this host has
+    already recorded are omitted.
+    """
 
 
 def wrong_marks(
@@ -45,8 +49,10 @@ def wrong_marks(
     find_previous: Callable[[], PreviousPolicy | None],
     own_marks: Collection[str],
 ) -> WrongMarks:
-    """Classify the marked backups that `policy` keeps as outdated or disputed. `kept_by` returns the marked backups
-    that a given policy keeps.
+    """Classify the backups that are marked for deletion although `policy` retains them. A mark is outdated if this host
+    set it or this host's previous policy explains it. Otherwise, it is disputed and may be an attack.
+
+    `kept_by` is a function that returns the marked backups that a given policy retains.
     """
     kept = kept_by(policy)
     own = marks_of(catalogue, own_marks)
@@ -64,11 +70,15 @@ def wrong_marks(
 def _inherited(
     catalogue: Catalogue, points: Sequence[Manifest], kept_before: Sequence[Manifest], until: datetime
 ) -> dict[str, Manifest]:
-    """Return the commits that the previous retention policy explains, keyed by SHA-256. Such a commit marked backups in
-    `points` by policy no later than `until`, and did not mark any backup in `kept_before`.
+    """Return the commits whose deletion marks can be explained by the previous, shorter retention policy, keyed by
+    SHA-256. A commit qualifies if it:
 
-    A later commit comes from a host that still uses the shorter policy. That host must be reported because it will
-    delete the backups.
+    * marked one of the backups in `points` for deletion by policy
+    * was made no later than `until`
+    * did not mark any backup that the previous policy also kept (`kept_before`)
+
+    A commit made after `until` comes from a host that still uses the shorter policy. That host must be reported,
+    because it will delete the backups.
     """
     marks = all_marks(catalogue)
     wrong_before = {marks[point.id].sha256 for point in kept_before}
@@ -78,7 +88,7 @@ def _inherited(
 
 
 def _is_by_policy(mark: Manifest) -> bool:
-    """Check whether a deletion mark was set by a retention policy. A manually deleted backup must not be undeleted
-    automatically because it may contain a leaked Secret.
+    """Check whether a backup was marked for deletion by a retention policy rather than by an operator. A manually
+    deleted backup may contain a leaked Secret, so it must not be undeleted automatically.
     """
     return isinstance(mark.change, Expiry) and not is_by_hand(mark.change)

@@ -51,11 +51,11 @@ def require_spare_room(
     scratch: Path | None = None,
     database_bytes: int = 0,
 ) -> None:
-    """Raise `TargetFull` unless there is enough disk space for the scheduled backups until the data being stored now
-    expires.
+    """Raise `TargetFull` if there is not enough disk space left for scheduled backups. The space must last until the
+    data that is being stored now expires.
 
-    `configured` lists the locations of all destinations in backstay.toml. `scratch` is taken into account if it is on
-    the same disk. If `policy` is None, only the upcoming backups are counted.
+    `configured` lists the locations of all destinations in backstay.toml. If the `scratch` directory is on the same
+    disk, the temporary space needed there is included. If `policy` is None, only the upcoming backups are counted.
     """
     directory = Path(repository.store.location)
     if not file_status.is_dir(directory):
@@ -105,8 +105,10 @@ def _is_scheduled(backups: list[File]) -> bool:
 
 
 def _full_backups(lineage: Path) -> list[File]:
-    """Return the time and size of each full backup in the data directory of a backup chain (`lineage`), oldest first.
-    The files are inspected directly because another cluster's repository cannot be opened.
+    """Return the time and size of each full backup in a backup chain, oldest first. `lineage` is the directory that
+    contains the chain's data files.
+
+    The files are inspected directly, because the repository belongs to another cluster and cannot be opened.
     """
     paths = (Path(folder, name) for folder, _, names in os.walk(lineage / ObjectClass.BASE.label) for name in names)
     return list(_times_and_sizes(sorted(path for path in paths if not path.name.startswith("."))))

@@ -111,10 +111,11 @@ class ObjectLocks:
             self._put_retention(path, before.mode, until)
 
     def _change_mode(self, path: str, before: _Retention, until: datetime) -> None:
-        """Change the lock to the configured mode. If the server refuses, extend the lock in its current mode instead.
+        """Change an object's lock to the configured mode. If the server refuses, extend the lock in its current mode
+        instead.
 
-        The refusal is reported as an error only if the current lock and the bucket's default retention both use
-        governance mode, because new objects would then also get the wrong mode.
+        A refusal is normally not an error. It is raised as one only if both this lock and the bucket's default
+        retention use governance mode, because new objects would then get the wrong mode too.
         """
         try:
             self._put_retention(path, self._mode, max(until, before.until))

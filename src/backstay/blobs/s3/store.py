@@ -105,7 +105,7 @@ class S3Options:
     region: str = "us-east-1"
     path_style: bool = True
     allow_http: bool = False
-    checksum: str = "SHA256"  # If empty, content integrity relies on the request signature alone.
+    checksum: str = "SHA256"  # If empty, only the request signature protects uploads against corruption.
     authority: bytes = field(default=b"", repr=False)  # a private CA certificate in PEM format
     lock_mode: str = "governance"  # one of `object_lock.MODES`
     encryption: str = ""  # the server-side encryption requested for each upload

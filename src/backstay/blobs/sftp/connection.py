@@ -273,7 +273,8 @@ class SftpConnection:
                         "if the key has a passphrase, set BACKSTAY_SFTP_KEY_PASSPHRASE",
                     ) from problem
         if keys or self.options.password:
-            # Other credentials are available, so do not blame a login failure on the missing passphrase.
+            # Another SSH key or a password is available, so a login failure must not be blamed on the key whose
+            # passphrase is missing.
             self._locked = ""
         return keys
 

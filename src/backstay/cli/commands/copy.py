@@ -96,8 +96,8 @@ def command(call: RepositoryCall, *, target: str, switch: bool) -> int:
         if move is not None:
             job = Switch(move, source, destination, target_access, call.reporting, progress)
             return _switch(call, move, job, source, target_access)
-        # Record the new replica in the host's state before writing the first object, so that an unfinished copy is not
-        # mistaken for a rollback.
+        # Register the destination as a replica in this host's state before writing anything to it. Otherwise, an
+        # unfinished copy would look like a repository that has been rolled back.
         state = StateOfCopy(call.state(source).original, destination.location)
         report = copy_repository(
             source, destination, progress=progress, begin=lambda: state.pin(source.description.root)
@@ -113,8 +113,8 @@ def command(call: RepositoryCall, *, target: str, switch: bool) -> int:
 
 
 def _check_first_copy(call: RepositoryCall, source: Repository, location: str, destination: BlobStore) -> None:
-    """Raise `Usage` if `destination` is empty and copying would leave a cluster backing up to two repositories with the
-    same ID.
+    """Raise `Usage` if copying to an empty `destination` would result in a cluster backing up to two repositories with
+    the same ID. This can happen because a copied repository keeps the ID of its source.
     """
     configuration = call.access.find_configuration()
     target = call.access.storage_name(location)
@@ -148,7 +148,8 @@ def _offer_switch(call: RepositoryCall, report: CopyReport, target: str) -> None
 
 
 def _switch(call: RepositoryCall, move: Move, job: Switch, source: Repository, access: Access) -> int:
-    # Also apply the locks before switching, in case the command is killed.
+    # Apply the object locks before the switch as well as after it, so that the copied backups are locked even if the
+    # command is killed.
     _lock(source, job.copy(), move.source, call.now())
     report = job.commit()
     unlocked = _lock(source, report.copy, move.source, call.now())
@@ -212,8 +213,8 @@ def _switch_text(move: Move, report: SwitchReport, access: Access) -> str:
 
 
 def _lock(source: Repository, report: CopyReport, entry: Named | None, now: datetime) -> tuple[Finding, ...]:
-    """Apply the source's object locks to the copied backups, plus any locks that `entry` in backstay.toml requires.
-    Return findings for any failures.
+    """Lock the copied backups in the same way as the originals. If the repository's `entry` in backstay.toml requires
+    object locks, apply those too. Return findings for any failures.
     """
     unlocked = lock_copy(source, report.target, now)
     if entry is not None and entry.entry.lock:

@@ -368,8 +368,8 @@ def _end_holds(
 
 
 def _release_backup(call: RepositoryCall, copies: AllCopies, backup: Backup, reason: str) -> None:
-    """Allow a backup to expire even though it has not been compared with a later backup. Raise `Usage` if the backup is
-    being kept for any other reason.
+    """Allow a backup to expire that is being kept only because no later backup has been compared with it to check for
+    data loss. Raise `Usage` if the backup is being kept for any other reason.
     """
     refusals = copies.run_on([backup], lambda place, own: _why_not_released(place, own[0], call.now()))
     waiting = only_copies([backup], lambda copy: copy.place in refusals and refusals[copy.place] is None)

@@ -198,8 +198,10 @@ def _check_key_files(files: Mapping[str, Path | None]) -> None:
 def _with_existing_keys(
     options: InitOptions, call: RepositoryCall, root_key: Path | None, *, has_label: bool
 ) -> InitOptions:
-    """Add the key that backstay.toml configures for this repository as a recipient. If no recipient was specified, also
-    add the keys from --identity. If there are still no keys, reuse the keys of the existing setup.
+    """Choose the recipients of a new repository from the keys that already exist:
+    * Add the key that backstay.toml configures for this repository.
+    * If the user did not specify a recipient, also add the keys from --identity.
+    * If there are still no keys, reuse the keys of the existing setup.
     """
     named = call.access.named
     has_recipients = bool(options.recipients or options.passphrase)

@@ -78,8 +78,8 @@ def init(call: Call, *, directory: Path, hosts: str, days: int, ca_days: int, ke
     options = PkiOptions(directory.absolute(), named, days, ca_days, Algorithm(key_algorithm), renew)
     plan = make_plan(options, call.now())
     if all(certificate.action is Action.CREATE for certificate in plan.certificates):
-        # Check only a new PKI, so that an existing one can still be repaired if it is tracked in Git, for example by
-        # etckeeper.
+        # Refuse to write into a Git repository only when creating a new PKI. An existing PKI must remain repairable
+        # even if it is tracked in Git, for example by etckeeper.
         require_outside_git(directory, "DIR")
     if not call.dry_run:
         write(plan, LocalDisk(), os.urandom)

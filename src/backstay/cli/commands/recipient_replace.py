@@ -171,8 +171,8 @@ def _result_text(plan: ReplacementPlan, results: Mapping[str, Replaced], *, is_c
         parts.append(keys_advice(away))
     hosts = sorted({host for result in results.values() for host in result.hosts})
     if plan.new_kit is not None and len(hosts) > 1:
-        # Until a host has read the updated repositories, an attacker with the old kit could restore the old trust
-        # documents without being detected.
+        # Each host should read the updated repositories soon. Until it has, it would not notice if an attacker used the
+        # old recovery kit to restore the old lists of trusted keys.
         note = "informs each host of the new kit"
         parts.append(f"Next:\n  {suggest(OWN, 'backstay status --hosts {}', ','.join(hosts), note=note)}")
     return "\n\n".join(parts)

@@ -110,8 +110,9 @@ def _test(call: RepositoryCall, opened: Repository, access: Access, root_key: Pa
 
 
 def _remember_piped_copies(proof: KeyProof, opened: Repository, access: Access) -> None:
-    """Record which pasted or piped keys passed the test, because this shows that a copy exists outside this host.
-    Record nothing if standard input is redirected from one of this host's key files.
+    """Record which pasted or piped private keys passed the test. Supplying a key in this way shows that a copy of it
+    exists outside this host. That is not true if standard input is redirected from one of this host's key files, so
+    nothing is recorded in that case.
     """
     custody = KeyCustody(access.state_directory)
     piped = [
@@ -179,11 +180,10 @@ def _foreign_files(repository: Repository, access: Access) -> list[str]:
 
 
 def _signing_key(repository: Repository, access: Access, root_key: Path | None) -> SigningKey | None:
-    """Return this host's signing key if the repository trusts it. Otherwise, return the root key, or None if it was not
-    given.
+    """Return the key with which to sign the test result. This is the host's signing key if the repository trusts it.
+    Otherwise, it is the repository's root key, or None if the user did not provide that key.
 
-    A result signed with the root key therefore indicates that the test ran on a machine that is not a trusted backup
-    host.
+    A result signed with the root key therefore shows that the test ran on a machine that is not a trusted backup host.
     """
     root = None if root_key is None else read_kit_file(root_key).keys.root
     state = state_of(access, repository)

@@ -93,8 +93,8 @@ def _not_one_host(count: int, wanted: str, known: Iterable[str]) -> errors.Backs
 
 
 def _signed_backups(place: RepositoryPlace) -> list[Manifest]:
-    """Return the backup manifests in a repository. Revoked backups are included, because the command may be rerun to
-    update a repository that was unavailable.
+    """Return the backup manifests in a repository, including those from hosts that are already revoked. They are needed
+    because the user may rerun the command to update a repository that was unavailable the first time.
     """
     manifests = (one for lineage in place.catalogue.lineages for one in (*lineage.manifests, *lineage.ignored))
     return [manifest for manifest in manifests if manifest.kind == BACKUP]
@@ -109,8 +109,9 @@ def _find(copies: AllCopies, ids: Sequence[str]) -> list[Manifest]:
 
 
 def _id_in(place: RepositoryPlace, backup: Manifest, writer: str) -> str:
-    """Return the ID that `backup` has in the repository `place`. Raise `PointNotFound` if that repository does not
-    contain it, because there is then no way to determine which of its backups are suspect.
+    """Return the ID that `backup` has in the repository `place`. This backup is the first one that is suspect. Raise
+    `PointNotFound` if the repository does not contain it, because it is then unknown which backups in that repository
+    are suspect.
     """
     for own in _signed_backups(place):
         if (own.cluster, own.time) == (backup.cluster, backup.time):

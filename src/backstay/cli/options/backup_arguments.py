@@ -46,7 +46,9 @@ lazy from backstay.resolve.sources import Sources
 IMPLIED_SOURCE = "backstay.implied_source"
 """The `click.Context.meta` key for the name of the repository that was inferred for an omitted SOURCE or REPO."""
 ASKED_STATE = "backstay.asked_state"
-"""The `click.Context.meta` key for an `AskedState`. Commands use it to choose which of the configured repositories to read."""
+"""The `click.Context.meta` key for the restore point that the user requested (an `AskedState`). Commands use it to
+choose which of the configured repositories to read.
+"""
 GUESSED_TYPE = "backstay.guessed_type"
 """The `click.Context.meta` key for the first argument, if it was interpreted as a custom resource type. It may actually
 be a misspelled SOURCE.
@@ -57,15 +59,17 @@ _FILE_SUFFIX = re.compile(r"\.(?:db|snap|snapshot|etcd|bak|backup|age|gz|tgz|zst
 
 
 class AskedState(NamedTuple):
-    """The arguments for `Sources.of_all_copies`. An explicit --at option overrides `at`."""
+    """The restore point that a command asks for, as arguments for `Sources.of_all_copies`. If the user passes `--at`,
+    it overrides the `at` field.
+    """
 
     at: str
     accepts_older: bool = True
 
 
 class RepositoryArgument(CompletedArgument):
-    """The REPO argument. With `takes_first`, it defaults to the first repository even if some clusters do not use that
-    repository.
+    """The REPO argument. If `takes_first` is true, the argument defaults to the first repository, even if some clusters
+    are not backed up there.
     """
 
     def __init__(self, *args: Any, takes_first: bool = False, **attributes: Any) -> None:
@@ -111,7 +115,8 @@ class CopiesArgument(CompletedArgument):
             return words
         others = (other for other in ctx.command.params if other is not self)
         following = sum(isinstance(other, click.Argument) and other.required for other in others)
-        # In `revoke cp2`, `cp2` is a host even if a directory with that name exists.
+        # An argument can be a directory only if enough arguments remain for the required ones. For example, `cp2` in
+        # `revoke cp2` is a host even if a directory with that name exists.
         may_be_directory = len(arguments) > following
         if arguments and ("/" in arguments[0] or (may_be_directory and os.path.isdir(arguments[0]))):
             return words
@@ -158,8 +163,8 @@ class SourceArgument(CompletedArgument):
             ctx.meta[ASKED_STATE] = AskedState(arguments[0], accepts_older=False)
             if not cluster:
                 return words
-            # Resolve the repository here. --cluster determines which repository contains `latest`, but the option is
-            # ignored later when the source is opened.
+            # --cluster determines which repository contains `latest`, but it is ignored when the source is opened
+            # later. The repository must therefore be selected now.
             named = repository_of(arguments[0], _repositories(ctx, words), _access(ctx, words), cluster)
             place = words.index(arguments[0])
             return [*words[:place], f"{name_as_source(named)}@{arguments[0]}", *words[place + 1 :]]
@@ -176,8 +181,8 @@ class SourceArgument(CompletedArgument):
         return [name, *words]
 
     def _is_left_out(self, ctx: click.Context, arguments: list[str], words: list[Word]) -> bool:
-        """Check whether SOURCE appears to have been omitted. The caller still has to check whether the first argument
-        is a repository name in backstay.toml.
+        """Check whether the user appears to have omitted the SOURCE argument. The result is not final: the caller must
+        still check whether the first argument is the name of a repository in backstay.toml.
         """
         if os.path.lexists(arguments[0]):
             return False
@@ -236,11 +241,11 @@ def is_type(word: str) -> bool:
 def begins_with_custom_type(
     ctx: click.Context, arguments: Sequence[str], places: Callable[[], Collection[str]]
 ) -> bool:
-    """Check whether the first argument can only be a custom resource type or TYPE/NAME. `places` returns the repository
-    names in backstay.toml.
+    """Check whether the first argument must be a custom resource type or TYPE/NAME rather than a source. `places`
+    returns the repository names in backstay.toml.
 
-    A source's resource types are unknown until it is opened, so the check instead rules out anything that looks like a
-    source.
+    The resource types are unknown until the source is opened. The check therefore works by elimination, and rejects
+    anything that looks like a source.
     """
     word = arguments[0]
     found = _CUSTOM_TYPE.fullmatch(word)
@@ -248,7 +253,7 @@ def begins_with_custom_type(
         return False
     if _FILE_SUFFIX.search(word) or (found["name"] and os.path.isdir(found["types"])):
         return False
-    # A type in second position, as in `kube get nas pods`, means that the first argument is the source.
+    # If the second argument is a resource type, as in `kube get nas pods`, the first argument must be the source.
     if not found["name"] and any(map(is_type, arguments[1:2])):
         return False
     if not (names := places()) or word in names:

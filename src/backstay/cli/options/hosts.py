@@ -37,7 +37,9 @@ hosts_option = click.option(
 
 
 def refuse_other_options(allowed: Collection[str], way: str = "--hosts") -> None:
-    """Raise `Usage` if the user specified an option that has no effect in combination with the option `way`."""
+    """Raise `Usage` if the user specified an option that has no effect in this mode. `way` is the option that selects
+    the mode, such as `--hosts`.
+    """
     context = click.get_current_context()
     for parameter in context.command.params:
         is_typed = context.get_parameter_source(parameter.name or "") is ParameterSource.COMMANDLINE

@@ -68,7 +68,7 @@ def _parameters(function: Callable[..., Any]) -> list[str]:
 
 
 TYPED = "backstay.typed"
-"""The `click.Context.meta` key for a command's raw option values, before `made` combines them."""
+"""The `click.Context.meta` key for a command's raw option values, before they are combined into option groups (see `made`)."""
 FLAGS = "backstay.flags"
 """The `click.Context.meta` key for the values of options that may appear before or after the command name."""
 

@@ -86,8 +86,8 @@ def downloading(*names: str, chooses: bool = False) -> Callable[[CommandBody], C
     """Return a decorator that converts the parameters in `names` to local paths. A snapshot in a bucket is downloaded
     and kept until the command finishes.
 
-    With `chooses`, a directory of snapshots resolves to its latest valid file; this requires the command to have an
-    `unpacking` argument.
+    If `chooses` is true, a parameter may also be a directory of snapshots, and the latest valid snapshot in it is used.
+    The command must then have an `unpacking` argument.
     """
 
     def decorate(function: CommandBody) -> CommandBody:

@@ -76,10 +76,10 @@ class RepositoryCall(Call):
         return self.location if self.access.named is None else self.access.named.entry.name
 
     def opened(self, *, writes: bool = False, accepts_remains: bool = False) -> AbstractContextManager[Repository]:
-        """Open the repository. It is opened read-only in a dry run and for commands that do not have a --dry-run
-        option.
+        """Open the repository for this command.
 
-        Set `writes` if such a command stores its result in the repository.
+        A command with a --dry-run option gets write access, except in a dry run. Other commands get read-only access,
+        so they must set `writes` if they store their result in the repository.
         """
         if self.is_change and not accepts_remains:
             return self._opened_for_change()
@@ -114,8 +114,8 @@ class RepositoryCall(Call):
         return choice
 
     def all_copies(self, cluster: str = "") -> AllCopies:
-        """Return all backup destinations in backstay.toml, or only the one that the user specified. They are read-only
-        under the same conditions as in `opened`.
+        """Return all backup destinations in backstay.toml, or only the one that the user specified. As in `opened`,
+        they are read-only in a dry run and for commands that do not have a --dry-run option.
         """
         return AllCopies(self.location, self.access, self.reporting, cluster=cluster, may_write=self.is_change)
 
@@ -178,8 +178,9 @@ def repository_command(
     """Return a decorator like `own_command` for a command that operates on a repository. The function's first parameter
     is `call: RepositoryCall`.
 
-    REPO is added as the first argument unless the function already has a `repository` argument. REPO defaults to a
-    repository in backstay.toml if `reads_backup` is set, or if the command is read-only and has no other arguments.
+    A REPO argument is added in first position unless the function already has a `repository` argument. REPO is optional
+    in two cases: if `reads_backup` is set, or if the command is read-only and has no other arguments. It then defaults
+    to a repository in backstay.toml.
     """
 
     def decorate(function: CommandBody) -> Command:

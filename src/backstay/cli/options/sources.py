@@ -72,8 +72,8 @@ def _sources(
 
 
 def implied_source(sources: Sources, reporting: Reporting, option: str, at: str) -> tuple[str, Sources]:
-    """Choose a value for the omitted `option`: the repository with the best restore point for `at`. Return it together
-    with the updated `sources`. Raise `click.UsageError` if there is no backstay.toml.
+    """Choose a repository when the user has omitted `option`. Return the repository with the best restore point for
+    `at`, and the updated source settings. Raise `click.UsageError` if there is no backstay.toml.
     """
     access = sources.access
     if not (repositories := configured_repositories(access.config, access.environment)):

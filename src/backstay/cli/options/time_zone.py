@@ -25,8 +25,8 @@ _PASSWORD_IN_URL = re.compile(r"(?<=://)[^/@:]*:[^/@]*@")
 
 
 def require_zones(ctx: click.Context, words: Sequence[Word], written: Sequence[str]) -> None:
-    """Raise `Usage` if a time on the command line has an ambiguous time zone. `written` lists the parameters that
-    specify output paths.
+    """Raise `Usage` if a time on the command line has an ambiguous time zone. The parameters listed in `written` are
+    not checked, because their values are output paths.
     """
     for value, time in _possible_times(ctx, written):
         require_zone(time, SystemClock().now(), partial(_retyped, ctx, words, value, time))

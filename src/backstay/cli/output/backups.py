@@ -33,7 +33,7 @@ _LEVEL_WORDS = {
 
 
 type Verified = tuple[Fact, PointFact] | None
-"""A verification record together with its result for one backup, or None if the backup has never been verified."""
+"""A stored verification record and the result that it contains for one backup. None if the backup has never been verified."""
 
 
 def point_plain(

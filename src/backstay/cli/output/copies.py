@@ -81,7 +81,8 @@ def _under_name(name: str, text: str) -> str:
 
 
 def show_of_first(call: Call, copies: AllCopies, data: object, table: Callable[[], str]) -> None:
-    """Print a listing of several destinations. `data` covers only the first destination because scripts depend on that.
+    """Print a listing of several destinations. The machine-readable output (`data`) covers only the first destination,
+    because scripts depend on that.
 
     If the first destination could not be read, raise its error. Failures in the others are reported as warnings.
     """

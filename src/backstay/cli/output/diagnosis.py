@@ -142,8 +142,8 @@ def findings_text(findings: Sequence[Finding], explained: Collection[str]) -> st
 
 
 def link_lines(links: Sequence[LinkState], text: str) -> Iterator[str]:
-    """Yield a line for each failing layer between kubectl and the host. Yield nothing if only one layer is failing and
-    `text` already describes it.
+    """Yield a line for each failing layer in the request path from kubectl down to etcd's host. If only one layer is
+    failing and `text` already describes the failure, yield nothing.
     """
     broken = [one for one in links if one.state is State.BROKEN][-_MOST_LINKS:]
     if len(broken) == 1 and text and (broken[0].fact in text or broken[0].fact.endswith(text)):
@@ -170,8 +170,8 @@ def links_data(links: Sequence[LinkState]) -> list[Plain]:
 
 
 def accepted_text(codes: Collection[str], accepted: Sequence[Finding], shown: Sequence[Finding]) -> str:
-    """Format a line for each suppressed warning in `accepted`. Also add a line for each code in `codes` that is
-    suppressed but was not detected.
+    """Format one line for each suppressed warning (`accepted`). Suppressed codes in `codes` that did not occur in this
+    run are listed too, as not currently detected.
     """
     absent = acceptable(codes) - {finding.code for finding in (*accepted, *shown)}
     lines = [f"{finding.sentence} [{finding.code}]" for finding in accepted]
@@ -189,7 +189,7 @@ def report_unacceptable(call: Call, codes: Iterable[str]) -> None:
 def _proof_text(proof: Finding | None) -> str:
     if proof is None:
         return ""
-    # The evidence for this code already names the affected members.
+    # For an unstable etcd, show only the evidence, because it already names the affected members.
     return proof.evidence if proof.code == ETCD_UNSTABLE.code else proof.sentence
 
 

@@ -19,8 +19,11 @@ _CUT = " ..."
 
 
 class _Detail(NamedTuple):
-    """The maximum number of lines for each kind of fact sheet cell. If `has_usual` is False, rows that are too long for
-    the table omit their unremarkable cells, but keep at least one cell.
+    """The maximum number of lines for each kind of cell in the fact sheet: cells with a message, marked cells and
+    ordinary cells.
+
+    If `has_usual` is False, a row that is too long for the table omits its ordinary cells. At least one cell is always
+    kept.
     """
 
     message: int

@@ -34,7 +34,8 @@ def show_verified(
     """Verify the files in `sources` and print the results. The exit status is 0 only if all files are valid and belong
     to the same cluster.
     """
-    level = max(level, Level.COHERENT)  # A lower level could report a corrupt file as valid.
+    # Verify at least to the `coherent` level, because a less thorough check could report a corrupt file as valid.
+    level = max(level, Level.COHERENT)
     with call.progress() as progress:
         found = survey(
             sources, replace(unpacking, progress=progress), call.now(), level=level, etcd_version=etcd_version

@@ -25,7 +25,7 @@ class _OfBytes(ProgressColumn):
         self._column = column
 
     def render(self, task: Task) -> RenderableType:
-        """Render the wrapped column, or nothing if `task` has no byte counts."""
+        """Render the progress bar column that this one wraps, or nothing if `task` has no byte counts."""
         return self._column.render(task) if task.completed or task.total else ""
 
 

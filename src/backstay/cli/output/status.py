@@ -266,8 +266,8 @@ def _kept_changes(cluster: ClusterStatus, kept: timedelta) -> Iterator[tuple[str
 
 
 def _loss(cluster: ClusterStatus) -> Event | None:
-    """Return the most recent data loss in which etcd's data was replaced, or None. Later backups and changes contain
-    the replacement data rather than the data that the user wants to protect.
+    """Return the most recent data loss in which etcd's data was replaced, or None. After such a loss, new backups and
+    archived changes contain the replacement data instead of the data that the user wants to protect.
     """
     losses = [event for event in cluster.events if event.backup.kind is not None and not event.backup.is_deletion]
     return losses[-1] if losses else None

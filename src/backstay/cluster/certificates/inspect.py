@@ -139,7 +139,9 @@ def paths_from_flags(
 
 
 def with_signed(all_paths: Sequence[CertificatePaths]) -> list[CertificatePaths]:
-    """Return `all_paths` with each CA's `signed` field set to the certificates that it must verify."""
+    """Return a copy of `all_paths` in which each CA lists, in its `signed` field, the certificates that it is expected
+    to have signed.
+    """
     return [
         replace(paths, signed=tuple(one.certificate for one in all_paths if one.authority == paths.certificate))
         for paths in all_paths

@@ -26,8 +26,8 @@ from backstay.runtime.clock import Clock
 
 @dataclass(frozen=True, slots=True)
 class BreakPlan:
-    """The plan for injecting a fault into a member. `process` is None if the member is not running, and `aside` is None
-    if its data will not be moved.
+    """The plan for injecting a fault into a member. `process` is None if the member is not running. `aside` is the path
+    to which the member's data will be moved, or None if the data stays in place.
     """
 
     cluster: LocalCluster
@@ -95,8 +95,10 @@ def plan_empty(cluster: LocalCluster, name: str) -> BreakPlan:
 
 
 def break_member(plan: BreakPlan, clock: Clock, disk: Disk) -> BreakReport:
-    """Inject the fault described by `plan`. Raise `ClusterNotReady` if the process does not exit; `ClusterBusy` and
-    `HostRefused` may also be raised.
+    """Break a member as described by `plan`.
+
+    Raises `ClusterNotReady` if the member's process does not exit after it is killed. May also raise `ClusterBusy` or
+    `HostRefused`.
     """
     cluster, member = plan.cluster, plan.member
     with exclusive(cluster):

@@ -103,8 +103,8 @@ def close_gaps(directory: Path) -> None:
 
 
 def _has_version_gaps(directory: Path, database: Database) -> bool:
-    """Check whether the database has gaps in its key version numbers. Raise `SnapshotInvalid` if repairing them would
-    delete readable history.
+    """Check whether any key's version counter skips a value in the database. Raise `SnapshotInvalid` if the gaps could
+    be repaired only by deleting revision history that is still readable.
     """
     gap = last_version_gap(database)
     if is_miscounted(database, gap):
@@ -130,10 +130,10 @@ def _refuse_newer(directory: Path, version: str, program: EtcdProgram) -> None:
 
 
 def _refuse_old_requests(directory: Path, program: EtcdProgram) -> None:
-    """Reject a WAL containing the v2 requests that etcd 3.4 and 3.5 write on every start, because etcd 3.7 panics when
-    it reads them.
+    """Reject a WAL that would make etcd 3.7 panic on startup.
 
-    etcd 3.7 does not read these requests if a Raft snapshot was taken after them (etcd-files 5.6).
+    etcd 3.4 and 3.5 write v2 requests to the WAL on every start, and etcd 3.7 panics when it reads them. Requests from
+    before the last Raft snapshot are harmless, because etcd 3.7 does not read them (etcd-files 5.6).
     """
     if version_numbers(program.version)[:2] < FIRST_WITHOUT_OLD_REQUESTS:
         return

@@ -192,7 +192,8 @@ def _picture(backups: Sequence[Backup], entries: Sequence[Entry], spans: Sequenc
     times = [backup.time for backup in backups]
     counts = {backup.time: backup.keys for backup in backups}
     recorded = {one.time: one.keys for one in entries if one.keys is not None and times[0] <= one.time <= times[-1]}
-    # The key counts in the operations record can be read without a private key, but they include only user keys.
+    # If some backups have no key count, fall back to the counts in the audit log. These can be read without a private
+    # key, but include only user keys.
     is_recorded = None in counts.values() and len(recorded) > 1
     if is_recorded:
         counts, drop = {time: recorded.get(time) for time in times}, None

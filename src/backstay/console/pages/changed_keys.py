@@ -87,7 +87,7 @@ def contents(visit: Visit, before: State, after: State, first: Moment, last: Mom
         wanted,
     )
     found = visit.cache.remembered(name, lambda: compare(before, after, Selection.parse(wanted)))
-    # There is no equivalent command for comparing a single prefix.
+    # Do not show an equivalent CLI command when a prefix is selected, because no command compares a single prefix.
     words = () if wanted else same_words(visit, first, last)
     if (change := wanted_change(visit)) is not None:
         entries = [entry for entry in found.entries if visit.given("folder") in ("", beginning(entry.key))]
@@ -140,8 +140,8 @@ def _heading(found: Comparison, wanted: str) -> str:
 
 
 def without_deletions(counts: Counter[Change], noun: str, where: str) -> str:
-    """Return the heading for a comparison that found no deletions. The count in the heading matches one of the counts
-    shown below it.
+    """Return the heading for a comparison that found no deletions. The heading counts only one kind of change, so that
+    its number matches one of the counts shown below it.
     """
     verbs = {Change.CHANGED: "changed", Change.RECREATED: "been recreated", Change.CREATED: "been created"}
     for change, verb in verbs.items():

@@ -201,8 +201,8 @@ def page(visit: Visit) -> Answer:
 
 
 def _listed_deletions(visit: Visit) -> Sequence[ListedDeletion]:
-    """Return the deleted namespaces and CRDs that the cluster status reports. A comparison with a backup taken after
-    the deletion would not show them.
+    """Return the deleted namespaces and CRDs that the cluster status reports. They are listed separately because they
+    would not appear as changes if the comparison starts from a backup taken after the deletion.
     """
     status = visit.site.status_of(visit.dataset)
     if status is None or status.deletions is None:
@@ -234,7 +234,9 @@ def _without_key(visit: Visit) -> Answer | None:
 
 
 def _frame(visit: Visit, before: State, after: State, first: Moment, last: Moment) -> dict[str, Any]:
-    """Return the template variables for the page header. The running etcd is not shown on the timeline."""
+    """Return the template variables for the page header. If the comparison ends at the running etcd, the timeline marks
+    only its start.
+    """
     if last.is_running:
         ruler = ruler_of(visit, before, first, names=("from",))
     else:
@@ -299,8 +301,8 @@ def _marked_at(objects: Objects, key: bytes, since: Revision) -> Moments | None:
 
 
 def _when(found: Moments | None, first: Moment, last: Moment) -> str:
-    """Describe the time of a deletion in a sentence, or return an empty string if it is unknown. If etcd contains no
-    later timestamp, the times of the compared backups provide the bounds.
+    """Return a sentence that states when a deletion occurred, or an empty string if this is unknown. If etcd contains
+    no timestamp from after the deletion, a time range is estimated from the times of the two backups being compared.
     """
     if found is not None and (time := read_stamp(found.before)) is not None:
         return f"On {full_moment(time)}. "
@@ -398,7 +400,7 @@ def _row(visit: Visit, first: Moment, last: Moment, difference: Difference) -> R
 def _same(visit: Visit, first: Moment, last: Moment, where: Words) -> Words:
     """Return the CLI command that prints the same changes as the page."""
     old = ("--at" if first.at else "--revision", first.name) if first.name else ()
-    is_revision = not last.at or last.backup is None  # The revision belongs to a file or to the running etcd.
+    is_revision = not last.at or last.backup is None  # True if `last` is a revision of a file or of the running etcd.
     new = ("--to-revision", str(last.number)) if last.number and is_revision else ()
     return visit.complete(
         (

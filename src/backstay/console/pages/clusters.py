@@ -54,8 +54,8 @@ def _sort_key(line: Line) -> tuple[object, ...]:
 
 
 def _overview(site: Site, dataset: Dataset) -> tuple[Sequence[Backup], ClusterStatus | None]:
-    """Return a cluster's backups and status. For a configured cluster, the backup list is taken from the status so that
-    the repository is read only once.
+    """Return a cluster's backups and status. The status of a configured cluster already includes a list of backups,
+    which is reused to avoid reading the repository twice.
     """
     status = site.status_of(dataset) if dataset.config else None
     own = (

@@ -13,7 +13,9 @@ from backstay.kube.history.losses import Losses, Scope
 from backstay.text.values import Revision
 
 _MOST_COMPARED = 1500
-"""The number of recent writes that the default comparison of a file covers if the file's history contains no deletions."""
+"""How many writes back the console looks by default when it compares a file with its own history. This applies only if
+the history contains no deletions.
+"""
 
 
 def compared_states(visit: Visit) -> tuple[Moment, Moment] | None:
@@ -94,8 +96,8 @@ def _redirect_to_default(visit: Visit) -> None:
 
 
 def _redirect_by_key_counts(visit: Visit, present: Moment) -> None:
-    """Redirect to a comparison that starts before the largest recent drop in key count, or at the previous backup. This
-    is the fallback for data that `kube lost` cannot search.
+    """Redirect to a comparison that is likely to show lost objects. It starts before the largest recent drop in key
+    count, or at the previous backup. This is the fallback for data that `kube lost` cannot search.
     """
     is_running = present.is_running
     backups = visit.site.backups(visit.dataset)
@@ -113,8 +115,8 @@ def _redirect_by_key_counts(visit: Visit, present: Moment) -> None:
 
 
 def _redirect_to_neighbour(visit: Visit, moment: Moment) -> None:
-    """Redirect to a comparison of `moment` with the previous state, or with the next state if `moment` is the oldest.
-    Return normally if there is no other state.
+    """Redirect to the page that compares the cluster at `moment` with its previous state. If there is no previous
+    state, the next one is used. If there is neither, return without redirecting.
     """
     if visit.dataset.is_repository:
         readable = [Moment.of(backup) for backup in visit.site.backups(visit.dataset) if backup.keys is not None]

@@ -98,11 +98,14 @@ def page(visit: Visit) -> Answer:
 
 
 def _found(state: State, wanted: str, scope: str, *, with_deleted: bool) -> _Found:
-    """Search for `wanted` as a key prefix or pattern, then as a substring of the key, and finally as a substring of the
-    value.
+    """Search for the text `wanted` in up to four steps, stopping at the first one that has matches:
 
-    `scope` is one of `_PLACES` and selects the first step. If no existing key matches, deleted keys and other
-    capitalisations are tried before values are searched.
+    * as a key prefix or pattern
+    * as a substring of a key
+    * among deleted keys, and then with different capitalisation
+    * as a substring of a value
+
+    `scope` is one of `_PLACES` and selects the step at which the search starts.
     """
     tries = [] if scope else [(wanted, f" under {wanted}" if wanted else "", "")]
     tries += [(f"**{wanted}**", f" with {wanted} in the name", "names")] if scope != "values" else []

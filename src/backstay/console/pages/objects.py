@@ -28,7 +28,7 @@ from backstay.sources import key_bytes
 _BY_SIZE = 12
 """The maximum number of namespaces that are sorted by object count. Longer lists are sorted by name."""
 _MOST_FOLLOWED = 2000
-"""The maximum list length for which the page reports how many of the listed objects were deleted later."""
+"""The page reports how many of the listed objects were deleted later, but only for lists of up to this many objects."""
 
 
 class Facet(NamedTuple):
@@ -64,8 +64,10 @@ def page(visit: Visit) -> Answer:
 
 
 def _contents(visit: Visit, state: State, question: Question) -> tuple[dict[str, Any], list[bytes]]:
-    """Return the template variables and the keys of the listed objects. No keys are returned if there are more than
-    `_MOST_FOLLOWED`.
+    """Return the template variables and the etcd keys of the listed objects.
+
+    The keys are used to report how many of the objects were deleted later. No keys are returned if the list is longer
+    than `_MOST_FOLLOWED`.
     """
     namespace, wanted, index = visit.given("ns"), visit.given("q").strip(), state.index
     resource = state.objects.find(visit.given("kind")) if visit.given("kind") else None
@@ -141,12 +143,13 @@ def _time(visit: Visit, state: State) -> datetime | None:
     if is_now or moment.time is not None or state.time is None:
         return None
     is_stale = moment.backup is not None and moment.is_after_backup and state.time < moment.backup.time
-    return None if is_stale else state.time  # The estimate is stale if no Lease has been renewed since the backup.
+    # The time is estimated from Lease renewals, so it is stale if there were none after the backup.
+    return None if is_stale else state.time
 
 
 def _drop_after(visit: Visit) -> Drop | None:
-    """Return the largest recent drop in key count if it occurred before the displayed point in time, or else None. Such
-    a drop may explain why an object is missing.
+    """Return the largest recent drop in the number of keys, which may explain why an object is missing. Return None
+    unless the drop occurred before the point in time that the page shows.
     """
     drop, moment = largest_drop(visit.site.backups(visit.dataset), visit.site.clock.now()), visit.moment.backup
     return drop if drop is not None and moment is not None and moment.time >= drop.after.time else None

@@ -154,7 +154,7 @@ def _target(visit: Visit, name: str, share: Share) -> str:
     tile exactly.
     """
     if name.endswith("/"):
-        # Without live keys, the linked list would fall back to showing deleted keys.
+        # Do not link to a prefix that has no live keys, because the key list would show its deleted keys instead.
         return visit.link("keys", prefix=name) if share.live else ""
     is_kind = visit.dataset.has_objects and name not in SPECIAL and " " not in name
     return visit.link("objects", kind=name, sort="-Bytes") if is_kind else ""

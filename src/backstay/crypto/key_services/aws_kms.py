@@ -82,7 +82,8 @@ class AwsKms:
             retries={"mode": "standard", "total_max_attempts": _ATTEMPTS},
             use_fips_endpoint=not endpoint and credentials.is_on("AWS_USE_FIPS_ENDPOINT"),
             use_dualstack_endpoint=not endpoint and credentials.is_on("AWS_USE_DUALSTACK_ENDPOINT"),
-            parameter_validation=False,  # KMS validates the parameters itself and rejects an empty slot.
+            # KMS validates the parameters itself, and rejects the ciphertext from an empty key slot.
+            parameter_validation=False,
         )
 
     def _call(self, operation: str, context: SlotContext, **parameters: object) -> AwsResponse:

@@ -59,8 +59,8 @@ def with_answers(
 
 
 def _try_kubectl(host: Host, clock: Clock, *, is_up: bool) -> KubectlResult | None:
-    """Try the request that kubectl would make. Authorisation errors are ignored unless the API server is up, because it
-    rejects all users while starting.
+    """Send the request that kubectl would send, to see whether it works. An API server rejects all users while it is
+    starting, so authorisation errors count only once it is up.
     """
     result = try_kubectl(host, clock, seconds=BUSY_SECONDS if is_up else ANSWER_SECONDS)
     if result is None:

@@ -1,8 +1,10 @@
 """Probes that read backup contents to find the largest keys and evidence that the running etcd has lost data.
 
-Backups taken by this host are compared by their fingerprints. Other snapshot files on the host could belong to any
-cluster, so they are considered only if they contain this host's CA certificate, or if they list this member and etcd is
-empty.
+Backups taken by this host are compared with etcd using their recorded revisions and hashes (fingerprints). Any other
+snapshot file on the host could belong to a different cluster, so it is considered only in these cases:
+
+* It contains this host's CA certificate.
+* It lists this member, and etcd is empty.
 """
 
 import contextlib
@@ -78,18 +80,20 @@ def earlier_history(
     read_released: Callable[[], Collection[str]] = tuple,
     counts_since: Callable[[datetime], Iterable[KeyCount]] = lambda _: (),
 ) -> EarlierHistory | None:
-    """Look for a history break between this cluster's backups and the running etcd, and return the backup that precedes
-    it. Return None if no unacknowledged break is found or etcd is not serving requests.
+    """Check whether the running etcd has lost data since this cluster was backed up (a history break), and return the
+    last backup from before the loss.
 
-    `read_released` returns the names of the backups whose break an operator has acknowledged on any host.
-    `counts_since` yields the key counts recorded by other hosts.
+    Return None if there is no break, if an operator has acknowledged it, or if etcd is not serving requests.
+    `read_released` returns the names of the backups for which a break has been acknowledged on any host. `counts_since`
+    yields the key counts recorded by other hosts.
     """
     own = facts.own_answer
     files = [file for file in facts.own_backups if not file.problem and (file.revision or 0) > FIRST_REVISION]
     if own is None or not own.serves or not (facts.last_backups or files):
         return None
     running = _running_state(facts, own)
-    # Once a backup has been taken after the history break, the resulting retention hold reports the break instead.
+    # This only detects data loss since the last backup. Once another backup has been taken, the loss is reported
+    # through the retention hold that it causes.
     if facts.last_backups:
         latest = _not_continued(facts.last_backups)
         newest = max(latest, key=lambda backup: backup.time)
@@ -97,8 +101,8 @@ def earlier_history(
             last: find_break(running, saved, last.id, max_key_loss, counts_since(last.time))
             for last, saved in latest.items()
         }
-        # Backups from backstay 0.3.0 have no ID here, so an intentional restore after one cannot be distinguished from
-        # data loss.
+        # backstay 0.3.0 recorded its backups without an ID. If the newest backup has no ID, an intentional restore
+        # cannot be distinguished from data loss, so a restored etcd is not reported.
         if not all(breaks.values()) or (own.is_restored and not newest.id) or newest.name in read_released():
             return None
         broken = breaks[newest]
@@ -128,10 +132,11 @@ def is_etcd_empty(facts: Facts) -> bool:
 
 
 def _not_continued(backups: Iterable[LastBackup]) -> dict[LastBackup, Fingerprint]:
-    """Return the `backups` with their fingerprints, omitting any backup whose history is continued by a newer one.
+    """Return the `backups` with their fingerprints (revisions and hashes). A backup is omitted if a newer backup
+    continues the same revision history.
 
-    A repository that has been unreachable still holds an older backup. Comparing with that backup would understate the
-    data loss.
+    Such an outdated backup may still be the latest one in a repository that has been unreachable. Comparing etcd with
+    it would understate the data loss.
     """
     states = {backup: backup.fingerprint() for backup in backups}
 
@@ -143,8 +148,10 @@ def _not_continued(backups: Iterable[LastBackup]) -> dict[LastBackup, Fingerprin
 
 
 def _running_state(facts: Facts, own: Answer) -> Fingerprint:
-    """Build a fingerprint of the running etcd. Keys are omitted if etcd's password is unavailable, and values are not
-    read because that would slow down the member.
+    """Build a fingerprint of the running etcd, so that it can be compared with the backups.
+
+    Values are not read, because that would slow down the member. If etcd's password is unavailable, the keys are
+    omitted too.
     """
     state = Fingerprint(revision=own.revision, raft_index=own.raft_index)
     if facts.data_dir is not None:

@@ -73,13 +73,16 @@ def private_paths(etcd: Installation | None, data_dir: Path | None, root: Path) 
         with contextlib.suppress(OSError):
             status = path.stat()
             mode = stat.S_IMODE(status.st_mode)
-            # k0s rewrites its keys on every start with this mode and the root group.
+            # Do not report k0s private keys that have mode 0640 and the root group, because k0s rewrites them that way
+            # on every start.
             if not (etcd is not None and is_of_k0s(etcd) and (what, mode, status.st_gid) == ("private key", 0o640, 0)):
                 yield PrivatePath(path, what, mode, is_shielded=_is_shielded(path, root))
 
 
 def _is_shielded(path: Path, root: Path) -> bool:
-    """Check whether other users can at most list `path`, or cannot traverse one of the directories between `root` and `path`."""
+    """Check whether `path` is protected from other users. This is the case if they can do no more than list it, or if
+    they cannot traverse one of the directories between `root` and `path`.
+    """
     harmful = stat.S_IWOTH if file_status.is_dir(path) else stat.S_IROTH | stat.S_IWOTH
     parents = (parent for parent in path.resolve().parents if root.resolve() in parent.parents)
     return not _rights_of_others(path) & harmful or any(not _rights_of_others(one) & stat.S_IXOTH for one in parents)

@@ -39,8 +39,8 @@ included in backups.
 def lost_keys(
     facts: Facts, report: AssessmentReport | None, given_up: Collection[str], read_backups: ReadBackups
 ) -> LostKeys | None:
-    """Return the keys that are missing from the API server's EncryptionConfiguration, or None if no missing key is
-    suspected or confirmed.
+    """Return the encryption keys that are, or are suspected to be, missing from the API server's
+    EncryptionConfiguration. Return None if there are none.
     """
     if not facts.serves or facts.api_server is None or facts.discovery is None or facts.options is None:
         return None
@@ -62,7 +62,8 @@ def lost_keys(
 
         lost = compare()
         if lost is not None and isinstance(lost.backup, SavedBackup) and lost.backup.files is not None:
-            # The overwritten file may have covered more resources than the current one.
+            # The backed-up EncryptionConfiguration may cover more resources than the file that overwrote it. If so,
+            # check those resources too.
             saved = list(_configurations_in(lost.backup, host.path))
             if _resources_in(*saved) - _resources_in(present) - {"secrets"}:
                 return compare(*saved)
@@ -72,12 +73,13 @@ def lost_keys(
 def _compare(
     host: HostKeys, present: str, stored: Sequence[EncryptedValue], read_backups: ReadBackups
 ) -> LostKeys | None:
-    """Compare the configuration `present` with the `stored` values and return the keys that it is missing. Return None
-    if all values can be decrypted correctly.
+    """Return the encryption keys that are needed for the values in etcd (`stored`) but are missing from the current
+    EncryptionConfiguration (`present`). Return None if all values can be decrypted correctly.
     """
     values = [value for value in stored if label_of(value.item.value).startswith(_LOCAL_KEYS)]
     plain = [value for value in stored if not label_of(value.item.value)]
-    # An unencrypted value does not indicate a lost key, but the repaired file needs the `identity` provider to read it.
+    # Check unencrypted values too. They do not indicate a lost key, but the repaired EncryptionConfiguration needs the
+    # `identity` provider to read them.
     find_unreadable = cache(partial(_without_key, [*values, *plain]))
     lost = LostKeys(
         path=host.path,
@@ -118,10 +120,11 @@ def _is_suspect(host: HostKeys, facts: Facts, report: AssessmentReport | None) -
 
 
 def _with_saved_keys(lost: LostKeys, find_unreadable: FindUnreadable, read_backups: ReadBackups) -> LostKeys:
-    """Add keys from the backups, newest first, until every value can be decrypted.
+    """Add encryption keys from the backups, newest first, until every value can be decrypted.
 
-    If a backup cannot be read without a private key, `backup` is set to the latest such backup whose values could be
-    decrypted when it was taken.
+    Some backups may be unreadable without a private key. If values remain undecryptable, the result's `backup` points
+    to the latest such backup. Backups whose values were already undecryptable when they were taken are not considered
+    for this.
     """
     locked: SavedBackup | None = None
     try:
@@ -172,10 +175,10 @@ def _count_shadowed(text: str, values: Sequence[EncryptedValue]) -> int:
 
 
 def _with_used_key_first(text: str, values: Sequence[EncryptedValue]) -> str:
-    """If the first key has not encrypted any value, move the key of the newest value to the front so that it encrypts
-    new values.
+    """Avoid encrypting new values with a key that has never been used. If the first key in the configuration has not
+    encrypted any value, move the key that encrypted the newest value to the front.
 
-    The other hosts may not have the unused key, and a single value that they cannot decrypt would make them fail too.
+    The other hosts may not have the unused key. A single value that they cannot decrypt would make them fail too.
     """
     newest = {resource: item for resource, item in sorted(values, key=lambda value: value.item.mod_revision)}
     decryption = _decryption(text)
@@ -189,11 +192,11 @@ def _with_used_key_first(text: str, values: Sequence[EncryptedValue]) -> str:
 
 
 def _with_oldest_key_first(text: str, values: Sequence[EncryptedValue]) -> str:
-    """If two aescbc keys have the same name, move the key of the oldest value to the front so that it encrypts new
-    values.
+    """Make all hosts encrypt with the same key when two aescbc keys have the same name.
 
-    All hosts must select the same key, including hosts whose file was not overwritten. Otherwise they keep writing
-    values that the others decrypt with the wrong key.
+    The key that encrypted the oldest value is moved to the front, so that it is used for new values. This also applies
+    to hosts whose file was not overwritten. If hosts selected different keys, they would keep writing values that the
+    others decrypt with the wrong key.
     """
     oldest = {resource: item for resource, item in sorted(values, key=lambda value: -value.item.mod_revision)}
     for resource, item in oldest.items():

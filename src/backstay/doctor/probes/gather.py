@@ -71,12 +71,14 @@ type _Running = dict[str, Probe[Any]]
 
 @dataclass(frozen=True, slots=True)
 class Search:
-    """The target and settings of a diagnosis. If `data_dir` or `snapshot` is set, only those files are examined instead
-    of this host's etcd.
+    """What `doctor` examines, and the settings that it uses. If `data_dir` or `snapshot` is set, only those files are
+    examined instead of this host's etcd.
 
-    `options` are used to connect to the members. `backup_directories` and `repositories` come from backstay.toml, and
-    `named_backups` from `--backups`. `read_breaks` and `read_problems` query the repositories. `probe` allows a small
-    test file to be written.
+    * `options`: the settings for connecting to the members.
+    * `backup_directories`, `repositories`: the backup locations from backstay.toml.
+    * `named_backups`: the locations given with `--backups`.
+    * `read_breaks`, `read_problems`: functions that query the repositories for detected data losses and other problems.
+    * `probe`: whether a small test file may be written.
     """
 
     discovery: EtcdHost | None = None
@@ -111,7 +113,11 @@ class Search:
 
 
 def gather(find: Callable[[], Search], host: Host, clock: Clock, progress: Progress) -> Facts:
-    """Collect the facts for the target that `find` returns. `find` is a callback because it also reads the host and may hang."""
+    """Collect the facts that `doctor` needs for a diagnosis.
+
+    `find` determines what to examine. It also reads from the host and may hang, so it is passed as a callback and run
+    under the same timeout as a probe.
+    """
     probes = Probes()
     facts = Facts(clock.now(), host.root, silent_mounts=host.silent_mounts())
     search = probes.start("the etcd configuration", find).result_or_error()
@@ -299,8 +305,10 @@ def _of_services(facts: Facts, probes: Probes, host: Host) -> _Running:
 
 
 def _of_own_member(facts: Facts, search: Search, probes: Probes, host: Host, progress: Progress) -> _Running:
-    """Start the probes for this host's member. While etcd is serving requests, its data and past errors cannot justify
-    a recovery, so its files are not examined in depth.
+    """Start the probes for this host's member.
+
+    The member's files are examined in depth only if etcd is not serving requests. While it is, neither its data nor its
+    past errors would justify a recovery.
     """
     etcd, data_dir, is_down = facts.installation, facts.data_dir, not facts.serves
     if etcd is None or etcd.data_dir is None or data_dir is None or facts.unreadable:
@@ -324,14 +332,16 @@ def _of_own_member(facts: Facts, search: Search, probes: Probes, host: Host, pro
 
 
 def _survivors(facts: Facts, seen: tuple[Survivor, ...], progress: Progress) -> tuple[Survivor, ...]:
-    """Return this host's member and the other members from `--seen`. There is no deadline because the operator
-    explicitly requested this comparison.
+    """Inspect this host's member, and return it together with the other members that the operator described with
+    `--seen`. The inspection has no timeout, because the operator explicitly asked to compare the members.
     """
     etcd = facts.installation
     if not seen or etcd is None or etcd.data_dir is None or facts.data_dir is None or facts.unreadable:
         return ()
     own = survivors.inspect_member(_Member(etcd.name, facts.data_dir, etcd.wal_dir), stands_by=False, progress=progress)
-    if facts.open_recovery == STANDING_BY:  # Only the line printed by --stand-by contains this host's vote.
+    # Prefer this host's summary line as printed by --stand-by, because only that line records which host it voted for
+    # to bootstrap the cluster.
+    if facts.open_recovery == STANDING_BY:
         own = next((line for line in seen if line.name == own.name and line.stands_by), own)
     return (own, *(line for line in seen if line.name != own.name))
 

@@ -71,7 +71,7 @@ def with_installation(facts: Facts, found: EtcdHost | None, host: Host, clock: C
     options = facts.options
     selected = found.chosen.data_dir if found.chosen is not None and found.is_selected else None
     if stands_by and (recovery := last_recovery(host, clock, selected)) is not None and recovery.state in ON_STANDBY:
-        # Repeat the discovery with the manifests that the recovery saved.
+        # The host is on standby, so discover etcd again using the static pod manifests that the recovery saved.
         found = discover(host.root, files=files_of(host, recovery.plan), data_dir=selected)
     if etcd := unmanaged_etcd(found, options, host):
         reason = f"found a manually started etcd (process {etcd.process}) at {etcd.endpoint}"
@@ -194,10 +194,13 @@ def _has_static_pods(facts: Facts) -> bool:
 
 
 def needed_names(facts: Facts) -> tuple[CertificateFile, ...]:
-    """Return the certificates, removing names from the peer certificate's `wanted_names` if no member uses them.
+    """Return the certificates, each with the host names that it needs to cover (`wanted_names`).
 
-    Members of a working cluster connect to the URLs in the member list rather than those in the flags. All names are
-    kept if this host's address has changed, or if other members are known but the cluster is not serving with them.
+    Members of a working cluster connect to the peer URLs in the member list, not to those in the flags. The peer
+    certificate therefore does not need names that no member uses, and these names are removed.
+
+    No names are removed if this host's address has changed. The same applies if other members are known but this member
+    is not currently serving in a cluster with them.
     """
     peer = facts.installation.paths.get("peer-cert-file") if facts.installation is not None else None
     members = facts.live.members if facts.live is not None and facts.serves else ()
@@ -236,7 +239,7 @@ def last_recovery(host: Host, clock: Clock, data_dir: Path | None = None) -> jou
 def stranger_answers(facts: Facts, options: ConnectionOptions) -> bool:
     """Check whether a different etcd is listening on the address of this host's etcd and would respond instead of it."""
     if facts.kind is InstallationKind.STATEFULSET:
-        return False  # The pod has its own IP address, so a local process cannot respond instead of it.
+        return False  # The pod has its own IP address, so no process on this host can respond in its place.
     own = (
         {Endpoint.parse(url) for url in facts.installation.client_urls}
         if facts.strangers and facts.installation and not facts.installation.lasting_url
@@ -445,8 +448,10 @@ def _certificate_paths(facts: Facts) -> Iterator[CertificatePaths]:
 
 
 def _outdated_pods(facts: Facts, host: Host) -> tuple[str, ...]:
-    """Return the static pods that started before the certificates were renewed. Renewal is detected from the
-    controllers' kubeconfigs, which kubeadm also renews and which are read only at startup.
+    """Return the static pods that started before the certificates were renewed.
+
+    The renewal time is the modification time of the controllers' kubeconfigs. kubeadm renews these files along with the
+    certificates, and the controllers read them only at startup.
     """
 
     def started(program: str) -> list[datetime]:

@@ -54,7 +54,9 @@ LATE_SECONDS = 1.5
 type HealthCheck = Callable[[ConnectionOptions, Clock], tuple[EndpointHealth, ...]]
 
 _STARTED = (InstallationKind.STATIC_POD, InstallationKind.SYSTEMD, InstallationKind.CONTAINER)
-"""The installation kinds in which a supervisor starts etcd. For other kinds, there may be only leftover files."""
+"""The kinds of installation in which a supervisor, such as the kubelet or systemd, starts etcd. An installation of any
+other kind may be no more than leftover files.
+"""
 
 
 def ask(options: ConnectionOptions, clock: Clock, check: HealthCheck | None = None) -> LiveFacts:
@@ -118,11 +120,12 @@ def hashes(facts: Facts, clock: Clock) -> Mapping[str, DataHash]:
 
 
 def compare_data(facts: Facts, clock: Clock) -> ClusterState | None:
-    """Compare this host's data with that of members that are serving requests without this host. Also check
-    connectivity to the members that form a working cluster with this host.
+    """Compare the local member's data with the data of any members that are serving requests without it.
 
-    Return None if there is nothing to compare and no connection is blocked. Connectivity is checked because etcd keeps
-    working behind a firewall that filters only one direction.
+    Also test the connections to the members that do form a working cluster with it. etcd keeps working behind a
+    firewall that blocks only one direction, so a working cluster can still have blocked connections.
+
+    Return None if there is nothing to compare and no connection is blocked.
     """
     etcd = facts.installation
     if etcd is None or etcd.data_dir is None or facts.unreadable:
@@ -151,8 +154,11 @@ def decide_on_other_etcds(facts: Facts, clock: Clock) -> tuple[OtherEtcd, ...]:
 def own_sources(facts: Facts) -> ClusterState | None:
     """Return the state of this member's files and of its latest backup, so that the two can be compared.
 
-    Return None if either is unavailable, if other members are serving requests, or if `recover` would compare them by
-    default.
+    Return None in any of these cases:
+
+    * The member's files or the backup are unavailable.
+    * Other members are serving requests.
+    * `recover` would make this comparison by default.
     """
     etcd, backup = facts.installation, facts.newest_backup
     has_own = isinstance(facts.stored, StoredFacts) and facts.stored.source is not None
@@ -190,8 +196,8 @@ def ask_peers(facts: Facts, probes: Probes, host: Host, clock: Clock) -> tuple[P
     in_data = known_members(etcd, ()) if isinstance(in_data, Unknown) else in_data
     listed = _elsewhere([*in_data, *_of_api_server(facts, etcd), *known(recovered.result())], etcd, ())
     peers = asked(listed)
-    # Also try the configured members, because the data may predate the current addresses, or each host may have
-    # restored a backup independently.
+    # Also try the members in etcd's configuration. The member list in the data may have outdated addresses, or each
+    # host may have restored a backup independently.
     configured = _elsewhere(known_members(etcd, ()), etcd, listed)
     unlisted = [peer for peer in asked(configured) if peer.listens]
     if unlisted and not any(peer.listens for peer in peers):
@@ -218,8 +224,10 @@ def ask_peers(facts: Facts, probes: Probes, host: Host, clock: Clock) -> tuple[P
 
 
 def _in_data(etcd: Installation, data_dir: Path, clock: Clock) -> tuple[Member, ...]:
-    """Return the members recorded in the data, falling back to the configured members. If the data lists a single
-    member that is also in the configuration, that member may be on another host.
+    """Return the members listed in etcd's data, falling back to the members in its configuration.
+
+    A sole member in the data is normally assumed to be this host's and is omitted. If the configuration also lists that
+    member, it is returned, because it may be on another host.
     """
     present = present_store(etcd, data_dir, clock).members or members_on_disk(etcd)
     urls = {url for member in present for url in member.peer_urls}
@@ -234,8 +242,10 @@ def _of_api_server(facts: Facts, etcd: Installation) -> Iterator[Member]:
 
 
 def _of_last_recovery(host: Host, clock: Clock) -> tuple[Member, ...]:
-    """Return the members recorded by the last recovery. They may not be known otherwise, because neither the manifest
-    that the recovery modified nor a wiped disk lists the other members.
+    """Return the members recorded by the last recovery.
+
+    This may be the only record of the other members, because they are listed neither in the manifest that the recovery
+    modified nor on a wiped disk.
     """
     recovery = machine.last_recovery(host, clock)
     plan = recovery.plan if recovery is not None and recovery.state is not State.ROLLED_BACK else None
@@ -303,8 +313,10 @@ def _peer(member: Member, etcd: Installation, why: str) -> Peer:
 
 
 def _share_cluster_id(one: Maybe[Answer], other: Maybe[Answer]) -> bool:
-    """Check whether two responses come from separate clusters with the same cluster ID. A host that reports a different
-    cluster ID was probably removed from this cluster and repurposed.
+    """Check whether two responses come from separate clusters that have the same cluster ID.
+
+    Responses with different cluster IDs do not count, because such a host was probably removed from this cluster and
+    repurposed.
     """
     if isinstance(one, Unknown) or isinstance(other, Unknown):
         return False

@@ -17,8 +17,8 @@ from backstay.recover.bootstrap.old_cluster import known_members, members_on_dis
 
 
 def wrong_certificates(facts: Facts) -> tuple[FailedHandshake, ...]:
-    """Return the failed handshakes with members whose peer certificate this host's etcd would reject. The check is
-    skipped if all members are healthy.
+    """Find the members whose peer certificate this host's etcd would reject, and return the failed TLS handshake with
+    each. The check is skipped if all members are healthy.
     """
     etcd, healths = facts.installation, facts.live.healths if facts.live is not None else ()
     if etcd is None or etcd.data_dir is None or "peer-trusted-ca-file" not in etcd.paths or facts.unreadable:

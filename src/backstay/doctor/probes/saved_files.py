@@ -44,8 +44,8 @@ def missing_files(facts: Facts, expected: Mapping[str, UsableFile]) -> tuple[Mis
 def backup_with(missing: Collection[MissingFile], read_backups: ReadBackups) -> SavedBackup | None:
     """Return this host's latest backup that contains all of the `missing` files, or None.
 
-    Without a private key, a backup's files cannot be listed, so the result is the latest backup that was complete when
-    it was taken.
+    The files in a backup cannot be listed without a private key. In that case, a backup is assumed to contain them
+    unless it was found to be incomplete when it was taken.
     """
     if not missing:
         return None

@@ -94,7 +94,7 @@ def of_directory(data_dir: Path, log_dir: Path | None = None) -> StoredFacts:
         stored = _of_files(data_dir, log_dir or data_dir / "member" / "wal")
         if not stored.is_damaged or _last_write(database) == before:
             return stored
-    if not is_locked(database):  # etcd is not running right now, so the writes came from an etcd in a crash loop.
+    if not is_locked(database):  # The database changed but is not locked now, so etcd is in a crash loop.
         return stored
     in_use = errors.DirectoryInUse(
         f"doctor cannot check the files because etcd is running and writing to `{data_dir}`", where=str(database)
@@ -119,8 +119,8 @@ def uncovered_entries(data_dir: Path, log_dir: Path | None) -> range:
 
 
 def history(data_dir: Path, log_dir: Path | None, *, whole: bool) -> History:
-    """Find stored data that other etcd versions would reject. If `whole` is false, only the Raft snapshots are read,
-    which are immutable.
+    """Find stored data that other etcd versions would reject. If `whole` is false, read only the Raft snapshots, which
+    are immutable, and skip the WAL and the database.
     """
     snap = data_dir / "member" / "snap"
     found = _in_raft_snapshot(snap)
@@ -233,7 +233,9 @@ def _of_files(data_dir: Path, log_dir: Path) -> StoredFacts:
 
 
 def _was_never_used(stored: StoredFacts) -> bool:
-    """Check whether etcd created the database but never used it. etcd creates the file before it contacts the other members."""
+    """Check whether etcd created the database file but never used it. This can happen because etcd creates the file
+    before it contacts the other members.
+    """
     is_small = file_status.is_file(stored.path) and stored.path.stat().st_size <= NEW_DATABASE_BYTES
     return is_small and any(finding.code == NOT_ETCD.code for finding in stored.findings)
 

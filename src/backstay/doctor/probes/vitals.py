@@ -135,8 +135,8 @@ def _targets(facts: Facts) -> Iterator[_Target]:
     if facts.live is None or facts.options is None:
         return
     etcd, listed = facts.installation, {member.member_id: member for member in facts.live.members}
-    # Do not log in, because that is slow. etcd contacts the leader before it rejects a read, so an unauthenticated read
-    # measures the same latency.
+    # Skip authentication, which is slow. The read may then be rejected, but it still measures the same latency, because
+    # etcd contacts the leader before rejecting it.
     options = replace(
         facts.options,
         credentials=facts.options.credentials.without_login(),
@@ -174,8 +174,8 @@ def _http_endpoint(facts: Facts) -> Endpoint | None:
 
 
 def _with_reading(target: _Target, facts: Facts, clock: Clock) -> _Target:
-    """Select the endpoint that reaches this member and read its metrics. The endpoint that the user specified may be a
-    proxy for all members.
+    """Find an endpoint that reaches this particular member, and read the member's metrics from it. The endpoint that
+    the user specified may not be suitable, because it may be a proxy for all members.
     """
     for endpoint in target.options.endpoints:
         chosen = target._replace(options=target.options.only(endpoint))

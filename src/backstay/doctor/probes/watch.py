@@ -50,8 +50,8 @@ def gather_for_watch(
     installations = found.found or machine.started_by_hand(host)
     if etcd := next((etcd for etcd in installations if _is_member(etcd, urls, live)), None):
         facts = machine.with_installation(facts, replace(found, chosen=etcd), host, clock, stands_by=False)
-        # A pod may see etcd's manifest but not its data directory. Falling back to a parent directory would report the
-        # pod's own disk.
+        # When backstay runs in a pod, it may see etcd's manifest but not the data directory. Do not fall back to a
+        # parent directory, because that would report the pod's own disk instead of etcd's.
         data, log = (
             host.disk(path) if path and os.path.exists(path) else None for path in (etcd.data_dir, etcd.wal_dir)
         )

@@ -30,11 +30,11 @@ _WORD = re.compile(r"[\w./-]{4,}")
 
 
 def is_up(facts: Facts, diagnosis: Diagnosis, *, awaits_api_server: bool = False) -> bool:
-    """Check whether the wait is over: etcd is serving requests, and the API server is not still starting. There is no
-    wait for an API server that needs another repair.
+    """Check whether to stop waiting after a repair. This is the case once etcd is serving requests and the API server
+    is no longer starting up. An API server that needs another repair is not waited for.
 
-    If this repair restarted the API server (`awaits_api_server`), the wait continues even if the API server is not
-    running yet.
+    Set `awaits_api_server` if this repair restarted the API server. The wait then continues even if the API server's
+    process is not running yet.
     """
     server = facts.api_server
     is_coming = facts.kubelet_runs or (
@@ -77,8 +77,12 @@ def has_other_reason(facts: Facts, diagnosis: Diagnosis, repair: Repair, since: 
     """Check whether the repaired component is failing for a reason unrelated to the repair. Undoing the repair would
     then only add a second fault.
 
-    Such reasons include a confirmed cause, a component that has not been started, an etcd that is still starting, and
-    an unrelated error logged after `since`.
+    The failure is treated as unrelated if, for example:
+
+    * `doctor` has confirmed a cause.
+    * The component has not been started.
+    * etcd is still starting.
+    * An unrelated error was logged after `since`.
     """
     if _fails_for_something_else(facts, diagnosis, repair, since):
         return True
@@ -89,8 +93,8 @@ def has_other_reason(facts: Facts, diagnosis: Diagnosis, repair: Repair, since: 
 
 
 def _fails_for_something_else(facts: Facts, diagnosis: Diagnosis, repair: Repair, since: datetime) -> bool:
-    """Check whether the component exited with an error that does not mention anything the repair changed. Timeouts are
-    excluded because they can have any cause.
+    """Check whether the component failed for a reason unrelated to the repair, meaning that its last error does not
+    mention anything that the repair changed. A timeout does not qualify, because it can have any cause.
     """
     log = facts.api_server.log if facts.serves and facts.api_server is not None else facts.log
     if not isinstance(log, Log) or diagnosis.fault is None or diagnosis.fault.role is not Role.SYMPTOM:
@@ -104,8 +108,8 @@ def _fails_for_something_else(facts: Facts, diagnosis: Diagnosis, repair: Repair
 
 
 def waits_for_other_host(facts: Facts, diagnosis: Diagnosis) -> bool:
-    """Check whether etcd is running but cannot serve requests only because of the other hosts' certificates. Undoing
-    the repair would not help in that case.
+    """Check whether etcd is running and the only reason that it cannot serve requests is that it rejects the other
+    hosts' peer certificates. Undoing this host's repair would not help in that case.
     """
     is_cause = diagnosis.proof is not None and diagnosis.proof.code == PEER_CERTIFICATE_WRONG.code
     is_waiting = bool(facts.etcd_processes) and not facts.serves

@@ -87,7 +87,7 @@ class RepairResult(StrEnum):
 
 
 class RepairReport(NamedTuple):
-    """The outcome of a repair or undo. `proof` describes what was observed afterwards."""
+    """The outcome of applying or undoing a repair. The `proof` field describes what was observed afterwards."""
 
     state: RepairResult
     proof: str
@@ -103,10 +103,11 @@ class Plan(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Executor:
-    """The executor of repairs on one host. `examine` reruns the diagnosis, and `has_driver` indicates that a
+    """The executor of repairs on one host. `examine` is a callback that reruns the diagnosis. `has_driver` is true if a
     cluster-wide command has already locked this host.
 
-    On a host with several etcd instances, only repairs for the instance with `data_dir` are resumed or undone.
+    If the host has several etcd instances, `data_dir` identifies one of them. Repairs for the other instances are not
+    resumed or undone.
     """
 
     machine: Machine
@@ -202,10 +203,10 @@ class Executor:
 
     @contextlib.contextmanager
     def _lock_journals(self, repair: Repair) -> Iterator[Path]:
-        """Lock the host and yield the journal directory.
+        """Lock the host for a repair and yield the directory for the repair journal.
 
-        If the repair is safe and the user cannot write to /var/lib, yield a temporary directory without locking. This
-        supports users who connect to etcd from another machine.
+        A user who connects to etcd from another machine may not have write access to /var/lib. Such a user can still
+        run a repair that is marked as safe. In that case, no lock is taken and a temporary directory is yielded.
         """
         directory = self.machine.host.path(journals.DIRECTORY)
         existing = next(path for path in (directory, *directory.parents) if os.path.exists(path))
@@ -222,7 +223,9 @@ class Executor:
         """
         for step in steps:
             if isinstance(step, RenewKubeletCertificate):
-                return  # This step removes an obstacle to restarting, so later restarts perform their own checks.
+                # Renewing the certificate removes an obstacle to restarting, so later restarts cannot be checked in
+                # advance. Each one is checked when it runs.
+                return
             if isinstance(step, Restart):
                 step.require_restartable(self.machine)
 
@@ -268,8 +271,10 @@ class Executor:
         return RepairReport(state=verdict, proof=proof, journal=journal.path)
 
     def _save_snapshot(self, journal: RepairJournal) -> None:
-        """Save a snapshot if the repair affects an etcd that is serving requests. A safe repair proceeds even if the
-        snapshot fails, because the repair preserves all keys and the disk may be too full for a snapshot.
+        """Save a snapshot before a repair that affects an etcd that is serving requests.
+
+        If the snapshot fails, only a repair that is marked as safe continues. Such a repair preserves all keys, and the
+        disk may be too full for a snapshot.
         """
         path = journal.path.with_name("before.db")
         machine = self.machine
@@ -321,7 +326,9 @@ class Executor:
         return RepairReport(state=RepairResult.UNDONE, proof=why, journal=journal.path)
 
     def _judge(self, journal: RepairJournal, facts: Facts) -> tuple[RepairResult, str]:
-        """Compare etcd's state before and after the repair. A result of `UNDONE` means that the repair must be undone."""
+        """Assess a repair by comparing etcd's state before and after it. If the result is `UNDONE`, the caller must
+        roll the repair back.
+        """
         before = journal.known_keys
         if not facts.serves and journal.served:
             return RepairResult.UNDONE, "etcd was accepting requests before the repair, but is no longer accepting them"

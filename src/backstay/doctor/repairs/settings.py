@@ -118,8 +118,9 @@ class Draft(HostFiles):
             yield self._drop_in(name, [f"Environment={in_unit(f'{variable_of(name)}={new}')}"])
 
     def _substitutions(self, pattern: str, new: str) -> Iterator[Edit]:
-        """Yield one candidate edit per match, followed by one that replaces all matches in the file. A template is
-        edited only if it has exactly one match.
+        """Yield the possible edits that replace `pattern` in etcd's configuration files. For each file, there is one
+        edit per match, followed by one that replaces all matches. A template is edited only if it contains exactly one
+        match.
         """
         compiled = re.compile(pattern, re.IGNORECASE | re.MULTILINE)
         for path in self.etcd.sources:

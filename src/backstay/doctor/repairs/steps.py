@@ -405,8 +405,8 @@ class RestartUnit(Restart):
 class RestartPod(Restart):
     """A step that restarts the static pod of `program`. `is_changed` indicates that its manifest has changed.
 
-    For etcd, `data_dirs` lists the paths that its `--data-dir` flag may contain, so that no other etcd is stopped by
-    mistake.
+    For etcd, `data_dirs` lists the possible values of its `--data-dir` flag. They identify the right process, so that
+    no other etcd is stopped by mistake.
     """
 
     program: str
@@ -429,8 +429,8 @@ class RestartPod(Restart):
 
 @dataclass(frozen=True)
 class RenewKubeletCertificate(Step):
-    """A step that replaces the kubelet's expired certificate. The old file is kept, but the step cannot be undone
-    because the kubelet would exit with an expired certificate.
+    """A step that replaces the kubelet's expired certificate. The old file is kept, but the step cannot be undone: if
+    the expired certificate were put back, the kubelet would exit.
     """
 
     can_be_undone = False

@@ -48,8 +48,8 @@ class FactSheet:
 
     @classmethod
     def of(cls, cells: Iterable[Cell]) -> FactSheet:
-        """Build a sheet from `cells`. If there are several cells for the same row and member, prefer the first one from
-        the member's own host, or otherwise the first one.
+        """Build a fact sheet from `cells`. Several hosts may supply a cell for the same row and member. The first cell
+        from the member's own host is then used. If that host did not supply one, the first cell from any host is used.
         """
         chosen: dict[tuple[Row, str], Cell] = {}
         for one in cells:
@@ -61,7 +61,7 @@ class FactSheet:
 
     @property
     def members(self) -> list[str]:
-        """The member names, which are the columns of the sheet."""
+        """The member names, which are the column headings in `doctor`'s table of observations."""
         return sorted({one.member for one in self.cells})
 
     @property
@@ -87,7 +87,7 @@ class CellDraft:
             (self._unusual if is_unusual else self._usual).append(phrase)
 
     def mark(self, phrase: str) -> None:
-        """Add a phrase that is marked as unusual, ignoring empty strings."""
+        """Add a phrase to the cell and mark it as unusual. An empty phrase is ignored."""
         self.add(phrase, is_unusual=True)
 
     def cells(self, row: Row, member: str, *, is_local: bool = True) -> list[Cell]:

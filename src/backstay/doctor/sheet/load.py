@@ -66,8 +66,8 @@ def _syncs(member: Vitals, period: Period, *, is_slow: bool) -> CellDraft:
 
 
 def _add_earlier_stalls(draft: CellDraft, member: Vitals, members: Sequence[Vitals], *, is_unusual: bool) -> None:
-    """Add the slow fsyncs of the last hour. Symptoms are reported for the whole hour, so a sheet that showed only the
-    last few seconds could appear to contradict them.
+    """Add the slow fsyncs of the last hour to the displayed observations. `doctor` reports symptoms for the whole hour,
+    so showing only the last few seconds could appear to contradict those symptoms.
     """
     if not (count := stalled_syncs(member, members)):
         return

@@ -196,8 +196,8 @@ def _last_end(facts: Facts, member: Vitals | None, *, is_restarting: bool) -> Ce
 
 
 def log_draft(log: Log | None, member: Vitals | None) -> CellDraft:
-    """Build the cell for etcd's log. `log` contains the lines since etcd last served requests, and `member` provides
-    the last hour of a running member's log.
+    """Build the cell of the `doctor` fact sheet that summarises etcd's log. For a running member, the last hour of the
+    log is taken from `member`. Otherwise, `log` is used, which contains the lines since etcd last served requests.
     """
     draft = CellDraft()
     if member is not None and member.log is not None:

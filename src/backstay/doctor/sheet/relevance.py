@@ -1,4 +1,6 @@
-"""Decide when to display the fact sheet, and which suggested commands it makes redundant."""
+"""Decide when `doctor` displays its fact sheet (the table of everything it observed), and which suggested commands are
+redundant when it does.
+"""
 
 import re
 
@@ -26,7 +28,9 @@ def is_needed(sheet: FactSheet, fault: Fault | None, *, cause: str, decision: st
 
 
 def step_beside(sheet: FactSheet, command: str) -> str:
-    """Return `command`, or an empty string if it would only print a log that the fact sheet already quotes."""
+    """Return the command to suggest alongside the `doctor` fact sheet. Return an empty string if the command would only
+    print a log that the sheet already quotes.
+    """
     return "" if reads_log(command) and quotes_logs(sheet) else command
 
 
@@ -36,6 +40,8 @@ def reads_log(command: str) -> bool:
 
 
 def quotes_logs(sheet: FactSheet) -> bool:
-    """Check whether the fact sheet quotes the logs, in which case `doctor` does not need to suggest reading them."""
+    """Check whether `doctor`'s table of observations already quotes the logs, in which case there is no need to suggest
+    reading them.
+    """
     has_quote = any('"' in cell.text for cell in sheet.cells_in(Row.API_SERVER))
     return has_quote or bool(sheet.cells_in(Row.LOG))

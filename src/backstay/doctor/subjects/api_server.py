@@ -77,8 +77,8 @@ def readiness(facts: Facts) -> Iterator[Finding]:
 def _missing_manifest(facts: Facts) -> Iterator[Finding]:
     """Report a missing API server manifest if this host appears to be a control-plane node.
 
-    A host may run only etcd, so evidence is required: an API server manifest that was moved elsewhere, or the
-    controller manifests.
+    The manifest is not expected on a host that runs only etcd. It is therefore reported only if it was found in another
+    directory or the host has manifests for the controllers.
     """
     if facts.discovery is None or not facts.lacks_api_server:
         return
@@ -268,9 +268,10 @@ def _summary_of_unreached(facts: Facts) -> str:
 
 
 def _role_of_unreached(facts: Facts, proof: Finding) -> Role:
-    """Treat the finding as a timeout unless kubectl was refused.
+    """Classify kubectl's failure to reach a ready API server as a timeout, unless kubectl was refused.
 
-    While etcd is stalling, `/readyz` fails intermittently, so doctor's two requests may get different responses.
+    While etcd is stalling, `/readyz` fails intermittently. One of doctor's two requests may then succeed while the
+    other fails.
     """
     result = facts.api_server.kubectl if facts.api_server is not None else None
     return Role.SYMPTOM if result is not None and result.is_refused else Role.TIMEOUT
@@ -290,8 +291,9 @@ def not_reached(facts: Facts, proof: Finding) -> Advice:
 
 
 def _role_of_unready(facts: Facts, proof: Finding) -> Role:
-    """Treat the finding as a timeout if the API server may be waiting for etcd, judging by its readiness checks or its
-    log. Otherwise, treat it as a symptom.
+    """Classify the failure of an API server that is not ready. It is a timeout if the readiness checks or the log
+    suggest that the API server may be waiting for etcd. Otherwise, it is a symptom, meaning a failure with an unknown
+    cause.
     """
     server = facts.api_server
     assert server is not None

@@ -157,7 +157,8 @@ def _age(facts: Facts) -> Iterator[Finding]:
     times |= {str(file.path): file.saved or file.modified for file in facts.own_backups if not file.problem}
     dated = {name: time for name, time in times.items() if not is_in_future(time, facts.now)}
     newest = max(dated, key=dated.__getitem__, default=None)
-    # Files that have a `.json` file are already covered by `facts.backup_problems`.
+    # Check only the backup files that have no `.json` metadata file. Problems with the others are already in
+    # `facts.backup_problems`.
     found = (str(file.path) for file in facts.own_backups if not file.saved)
     yield from (
         future_finding(name, "the file", times[name], facts.now)

@@ -125,7 +125,7 @@ def _usual_codes(stored: StoredFacts, facts: Facts) -> set[str]:
 def directories(facts: Facts) -> Iterator[Finding]:
     """Compare the directories in etcd's flags with the directories on disk."""
     etcd = facts.installation
-    # A stopped container is skipped, because the reason why it stopped is more important.
+    # Do not report unmounted directories for a stopped container, because the reason why it stopped is more important.
     if etcd is not None and (facts.etcd_processes or etcd.kind is not InstallationKind.CONTAINER):
         for name in {"data-dir", "wal-dir"}.intersection(etcd.unmounted):
             origin = f"--{name}={etcd.flags[name]}" if name in etcd.flags else f"the default --{name}"
@@ -158,11 +158,13 @@ def _needs_raft_snapshot(facts: Facts) -> bool:
 
 
 def _advice_to_keep_container(facts: Facts) -> str:
-    """Return a warning not to replace the container yet, because a replacement starts without data and can only join a
+    """Return a warning not to replace the container yet. A replacement would start without data, and could only join a
     cluster that has quorum.
 
-    The result is empty if the other members are known to have quorum without this one, if this member has no data to
-    lose, or if it is the only voting member.
+    The result is empty if:
+    * the other members are known to have quorum without this one;
+    * this member has no data to lose; or
+    * it is the only voting member.
     """
     own, *others = state_of(facts).members
     voters = [other for other in others if not other.is_learner]
@@ -181,10 +183,11 @@ def _advice_to_keep_container(facts: Facts) -> str:
 
 
 def _store_with_the_data(facts: Facts) -> OtherStore | None:
-    """Return another data directory that is ahead of the one that etcd uses, if any.
+    """Return another data directory that has newer data than the one that etcd uses, or None.
 
-    A revision that was bumped by a restore does not make a directory newer. A restored directory is considered only if
-    etcd is empty and there are no backups. Members that are accepting requests are assumed to have the latest data.
+    A restore can bump the revision without adding data, so a bumped revision does not make a directory newer. A
+    directory created by a restore is considered only as a last resort, when etcd is empty and there are no backups.
+    Members that are accepting requests are assumed to have the latest data.
     """
     if _unmounted_store(facts) is not None:
         return None
@@ -212,17 +215,18 @@ def _store_with_the_data(facts: Facts) -> OtherStore | None:
 
 
 def _unmounted_store(facts: Facts) -> OtherStore | None:
-    """Return the etcd data at the `--data-dir` path on the host, if that path is not mounted in the container. This
-    happens when the operator has restored or moved the data there.
+    """Find etcd data that the container cannot see: it is at the `--data-dir` path on the host, but that path is not
+    mounted in the container. This happens when the operator has restored or moved the data there.
     """
     return next((other for other in known(facts.other_stores) if other.directory == facts.data_dir), None)
 
 
 def _role_of_other_directory(facts: Facts, proof: Finding) -> Role:
-    """Treat another data directory as only a risk while the cluster is accepting requests.
+    """Decide whether another data directory is the cause of the problem or only a risk. It is only a risk while the
+    cluster is accepting requests.
 
-    The exception is an empty etcd whose API server is down, because the API server must not start against an empty
-    etcd.
+    However, it is still the cause if etcd is empty and the API server is down, because the API server must not start
+    against an empty etcd.
     """
     is_empty = facts.revision == FIRST_REVISION
     return Role.RISK if facts.serves and not (is_empty and facts.is_api_server_down) else Role.CAUSE
@@ -332,13 +336,14 @@ def log_elsewhere(facts: Facts, proof: Finding) -> Advice:
     explains=(*DAMAGE, DATA_UNMOUNTED, DIRECTORY_NO_MEMBER),
 )
 def elsewhere(facts: Facts, proof: Finding) -> Advice:
-    """Switch etcd to the other data directory, provided that the current directory has no keys and no newer data is
-    known to exist.
+    """Return a repair that switches etcd to the other data directory that was found. It is offered only if the current
+    directory has no keys and no newer data is known to exist.
     """
     other = _store_with_the_data(facts)
     assert other is not None
     is_own = _is_own(other, facts)
-    # If the directory may be out of date, defer to `recover`, which compares it with the backups.
+    # If the other data directory may be out of date, recommend `backstay recover`, which compares that directory with
+    # the backups.
     saved = [last.state.revision for last in facts.last_backups]
     is_unproven = (
         bool(known(facts.breaks)) or max(saved, default=0) > other.revision or (facts.repositories and not saved)

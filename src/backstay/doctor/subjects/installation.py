@@ -75,8 +75,8 @@ def masks(facts: Facts) -> Iterator[Finding]:
 
 @check("probes", "anything that doctor could not determine")
 def probes(facts: Facts) -> Iterator[Finding]:
-    """Report everything that doctor could not determine. These findings are warnings because exit status 0 must mean
-    that all checks ran.
+    """Report everything that doctor could not determine. Each item is reported as a warning, so that doctor exits with
+    status 0 only if all checks ran.
     """
     for unknown in facts.unknowns:
         remedy = (
@@ -152,9 +152,9 @@ def recovery_open(facts: Facts, proof: Finding) -> Advice:
         return suggest(OWN, "sudo backstay recover {}", Command(facts.open_recovery))
     if facts.serving_peers:
         peer = facts.serving_peers[0]
-        if (
-            peer.ids and facts.identity.node_id and facts.identity.node_id not in peer.ids
-        ):  # The peer does not list this member, so the peer cannot belong to the old cluster.
+        if peer.ids and facts.identity.node_id and facts.identity.node_id not in peer.ids:
+            # This member is not in the peer's member list, so the peer must belong to a different cluster than the old
+            # one.
             return suggest(OWN, "sudo backstay recover --join {} --founder {}", peer.url, hex_id(min(peer.ids)))
         return recovery.restore(facts)
     alone = suggest(OWN, "sudo backstay recover{}", options("--gone", [peer.name for peer in facts.peers]))

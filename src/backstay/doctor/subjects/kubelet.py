@@ -122,8 +122,8 @@ def manifest_missing(facts: Facts, proof: Finding) -> Advice:
 def _without_manifest_and_data(facts: Facts) -> Decision:
     """Return the advice for a host that has neither an etcd manifest nor etcd data.
 
-    `kubeadm join` may have stopped before its etcd phase, in which case a manifest from `kubeadm init` would create a
-    second cluster.
+    Such a host may belong to an existing cluster, if `kubeadm join` stopped before its etcd phase. Generating the
+    manifest with `kubeadm init` would then create a second cluster.
     """
     join = advice(
         "finish joining this host with `{}` (or, if your kubeadm does not have that phase, `{}`)",
@@ -142,9 +142,11 @@ def _without_manifest_and_data(facts: Facts) -> Decision:
 
 
 def _guard_of_lost_data(facts: Facts) -> Advice | None:
-    """Return advice that prevents etcd from creating a new cluster, if there is evidence that this host had data.
+    """If there is evidence that this host once had etcd data, return advice on how to prevent etcd from creating a new
+    cluster.
 
-    Without such evidence, `kubeadm init` may be waiting for etcd to start for the first time.
+    Without such evidence, no advice is given, because this may be a new host on which `kubeadm init` is waiting for
+    etcd's first start.
     """
     return service.forbid_new_cluster(facts) if facts.has_trace_of_data or facts.revision else None
 

@@ -43,13 +43,14 @@ this message before they join etcd, so a recent one does not show that they work
 FEWEST_REPEATS = 3
 """The number of elections or slow writes that indicates a problem. One or two are normal after startup."""
 FEWEST_KILLS = 2
-"""How many times etcd must be terminated by a signal before this is reported, because a single signal may have been a
-deliberate stop. One is enough if the cgroup driver is mismatched or systemd is still waiting for etcd to start.
+"""How many times etcd must be terminated by a signal before this is reported. A single signal may have been a
+deliberate stop. However, one signal is reported if the cgroup drivers do not match or systemd is still waiting for etcd
+to start.
 """
 
 
 _ONLY_EFFECTS = (NOBODY_TO_JOIN, CERTIFICATE_REFUSED)
-"""Findings that may be symptoms of a network error that was logged earlier."""
+"""Findings that may not be the root cause, because a network error earlier in the log can produce them."""
 _CLOCK_STEP = timedelta(seconds=1)
 _DIFFERENT = re.compile(r"critical configuration mismatched: ([\w -]+)", re.IGNORECASE)
 _NEWEST = 200
@@ -66,7 +67,8 @@ def etcd_log(facts: Facts) -> Iterator[Finding]:
     is_ended = log.killed >= (1 if facts.has_other_cgroup_driver or facts.is_start_pending else FEWEST_KILLS)
     is_ended &= facts.kind is not InstallationKind.MANUAL  # A manually started etcd is normally stopped with a signal.
     is_cut_off = facts.live is not None and facts.live.cut_off
-    if facts.serves and not is_cut_off:  # etcd may be healthy for a few minutes before it is terminated again.
+    # Check even a healthy etcd, which may run for a few minutes before it is killed again.
+    if facts.serves and not is_cut_off:
         yield from [ENDED_FROM_OUTSIDE.at(log.place, ended)] if is_ended else []
         return
     if (reason := _newest_reason(log, facts)) is not None:
@@ -141,7 +143,7 @@ def _newest_reason(log: Log, facts: Facts) -> Finding | None:
             has_error |= is_error(line)
             if BEGINS.search(line):
                 if has_error or effect is not None or _runs_steadily(facts):
-                    break  # This start got further than earlier ones, so their errors no longer apply.
+                    break  # etcd got further this time than on earlier starts, so older errors no longer apply.
                 has_restarted = True
         elif not _still_holds(signature, log, number, facts):
             if effect is None and not has_restarted and not facts.etcd_processes:
@@ -164,7 +166,9 @@ def _runs_steadily(facts: Facts) -> bool:
 
 @rule(Link.PROCESS, "server-not-running", SERVER_REFUSES)
 def server_refuses(facts: Facts, proof: Finding) -> Advice:
-    """Return the remedy for the matched log message, or suggest `recover --join` if the server is missing its join token."""
+    """Return the advice for a server that refuses to start. Suggest `recover --join` if its join token is missing, and
+    otherwise use the remedy for the error that it logged.
+    """
     if "is required to join" in proof.evidence:
         return recovery.join_server(facts)
     return Decision(proof.remedy, service.kubelet_log(facts))

@@ -98,9 +98,10 @@ def addresses(facts: Facts) -> Iterator[Finding]:
 
 
 def _unresolved_client_names(facts: Facts) -> tuple[str, ...]:
-    """Return the advertised client hostnames that do not resolve.
+    """Return the host names in etcd's advertised client URLs that do not resolve.
 
-    They are omitted if doctor reached etcd and found it unhealthy, because that problem is more important.
+    Return no names if doctor connected to etcd and found it unhealthy, because etcd's health is then the more important
+    problem.
     """
     etcd = facts.installation
     is_unreached = etcd is not None and host_of(etcd.endpoint) in facts.unresolved_names
@@ -224,8 +225,8 @@ def _listener_of_old_process(facts: Facts) -> Listener | None:
 
 
 def is_address_absent(facts: Facts) -> bool:
-    """Check whether the address that etcd failed to bind may still be missing from this host. This is assumed for
-    containers, whose network is unknown.
+    """Check whether the address that etcd failed to bind may still be missing from this host. If etcd runs in a
+    container whose network is unknown, assume that the address is missing.
     """
     etcd = facts.installation
     if not facts.addresses or (etcd is not None and etcd.image and etcd.manifest is None):
@@ -246,8 +247,10 @@ def _uses_names(facts: Facts) -> bool:
 
 
 def _listed_with_other_scheme(facts: Facts) -> str:
-    """Return the local member's stored peer URL if it has the advertised address but a scheme (HTTP or HTTPS) on which
-    etcd does not listen. Otherwise, return an empty string.
+    """Detect an HTTP/HTTPS mismatch in the peer URL that the stored member list has for the local member.
+
+    Return that URL if its address is the advertised one but etcd does not listen with its scheme. Otherwise, return an
+    empty string.
     """
     members = facts.stored.members if isinstance(facts.stored, StoredFacts) else ()
     listed = [url for member in members if member.id == facts.identity.node_id for url in member.peer_urls]
@@ -285,7 +288,8 @@ def port_taken(facts: Facts, proof: Finding) -> Advice:
             )
     port = re.search(r":(\d{2,5})\b", proof.sentence)
     selector = f"sport = :{port[1] if port else 2379}"
-    # The PID is omitted because `--hosts` shows the same task for several hosts.
+    # Do not include the PID in the instruction, because `--hosts` shows one instruction for several hosts, and their
+    # PIDs differ.
     if _listener_of_old_process(facts) is not None:
         task = (
             "find the old etcd process with the command below and stop it. If the process ignores SIGTERM, use "
@@ -298,10 +302,10 @@ def port_taken(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.PROCESS, "settings-wrong", ADDRESS_NOT_HERE)
 def address_not_here(facts: Facts, proof: Finding) -> Advice:
-    """Configure etcd to listen on its advertised address.
+    """Advise configuring etcd to listen on its advertised address.
 
-    If the host's address has changed, the operator must intervene, because the certificates and the other members also
-    use the old address.
+    That is not enough if the host's address has changed, because the certificates and the other members also use the
+    old address. The operator must then intervene.
     """
     absent = absent_addresses(facts.flags, facts.addresses)
     if facts.server is not None and facts.serving_peers:
@@ -327,7 +331,8 @@ def _of_copied_settings(facts: Facts, wrong: str) -> dict[str, str]:
     here = next((host for host in listed if host in facts.addresses and not is_loopback(host)), "")
     members = facts.stored.members if isinstance(facts.stored, StoredFacts) else ()
     is_own = any(m.id == facts.identity.node_id and wrong in map(host_of, m.peer_urls) for m in members)
-    # If `wrong` is the local member's own address, the hosts have swapped addresses.
+    # If `wrong` is this member's own stored peer address, the configuration was not copied. Instead, the hosts have
+    # swapped addresses.
     if not here or wrong not in listed or is_own:
         return {}
     names = (name for name in (*LISTEN_FLAGS, "advertise-client-urls", ADVERTISED) if name in facts.flags)

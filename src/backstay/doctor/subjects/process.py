@@ -90,7 +90,8 @@ def processes(facts: Facts) -> Iterator[Finding]:
         if own[0].has_other_network and etcd.uses_host_network:
             evidence = f"process {own[0].pid} is not running in the host network namespace"
             found = ETCD_NOT_LISTENING.at(str(etcd), evidence, remedy=_SHARE_THE_NETWORK)
-        # Unless the log shows an unfinished startup, etcd may be healthy and a firewall may be blocking only doctor.
+        # If etcd is listening, it may be healthy, with a firewall blocking only doctor's connection. In that case,
+        # report only a warning unless the log shows an unfinished startup.
         is_proven = not listens or any(map(BEGINS.search, facts.lines))
         yield found if is_proven else replace(found, severity=Severity.WARNING)
 
@@ -102,7 +103,8 @@ def machine(facts: Facts) -> Iterator[Finding]:
     """
     if (etcd := facts.installation) is None:
         return
-    # `Type=oneshot` has no start timeout by default, so systemd does not necessarily terminate a healthy etcd.
+    # systemd can terminate a healthy etcd when the unit's start timeout expires. `Type=oneshot` is an exception because
+    # it has no start timeout by default.
     is_endangered = not facts.serves or (facts.is_start_pending and etcd.service_type != "oneshot")
     if is_endangered and etcd.service_type in ("forking", "oneshot", "dbus"):
         yield SERVICE_TYPE_WRONG.at(str(etcd.found_in), f"Type={etcd.service_type}")

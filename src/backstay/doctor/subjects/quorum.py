@@ -105,8 +105,8 @@ def hashes(facts: Facts) -> Iterator[Finding]:
 
 
 def _runs(endpoint: Endpoint, facts: Facts) -> bool:
-    """Check whether the member at `endpoint` is known to be running. If so, a missing response only shows that doctor
-    cannot reach it.
+    """Check whether the member at `endpoint` is known to be running. If such a member does not respond, it is not down,
+    only unreachable for `doctor`.
     """
     is_own = facts.installation is not None and endpoint in map(Endpoint.parse, facts.installation.client_urls)
     peers = (peer for peer in facts.peers if peer.url and Endpoint.parse(peer.url) == endpoint)
@@ -114,10 +114,10 @@ def _runs(endpoint: Endpoint, facts: Facts) -> bool:
 
 
 def _unstarted(facts: Facts) -> dict[str, str]:
-    """Map the name or ID of each voting member that has never started to its host.
+    """Find the voting members that have never started, and map the name or ID of each to its host.
 
-    These members have not published their client URLs. After a restart without quorum, etcd does not return a member
-    list, so the discovered peers are used instead.
+    In etcd's member list, these are the members that have not published client URLs. If etcd has restarted without
+    quorum, it does not return that list, so the discovered peers are used instead.
     """
     if facts.live is not None and facts.live.members:
         new = (one for one in facts.live.members if not (one.name and one.client_urls) and not one.is_learner)
@@ -253,10 +253,11 @@ def not_started(facts: Facts, proof: Finding) -> Advice:
 
 
 def _role_of_silence(facts: Facts, proof: Finding) -> Role:
-    """Classify an unreachable member.
+    """Decide what an unreachable member means for the diagnosis.
 
-    A member that is running but has run out of file descriptors is treated as a timeout. Otherwise, it is only a risk
-    if the cluster has a leader and the API server does not use that member.
+    * If the member is running but has run out of file descriptors, it is treated as a timeout.
+    * Otherwise, if the cluster has a leader and the API server does not use the member, it is only a risk.
+    * In all other cases, it is a symptom of an outage.
     """
     is_running = proof.severity is Severity.WARNING
     if is_running and any(one.sign is Sign.OPEN_FILES for one in find_symptoms(facts.vitals)):

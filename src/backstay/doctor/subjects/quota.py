@@ -145,7 +145,7 @@ def _who_should_compact(facts: Facts) -> str:
 
 
 def _sizes(facts: Facts) -> Iterator[tuple[str, int, int, int | None]]:
-    """Yield the subject, database size, bytes in use and quota for each known member."""
+    """Yield (label for findings, database size, bytes in use, quota) for each known member."""
     limit = quota_in(facts.flags) if facts.installation is not None else None
     measured = {member.id: member.reading.quota_bytes for member in facts.vitals if member.reading is not None}
     for health, status in facts.live.statuses if facts.live is not None else ():

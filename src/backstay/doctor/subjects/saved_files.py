@@ -38,8 +38,8 @@ _WHERE_IS_THE_KEY = "replace operator.key with the path of your private key or r
 
 @check("saved-files", "control-plane files that have gone missing since the last backup")
 def saved_files(facts: Facts) -> Iterator[Finding]:
-    """Report missing control-plane files that a backup contains. If no backup contains them, the other checks report
-    the problem instead.
+    """Report control-plane files that are missing from this host but exist in a backup. If no backup contains the
+    files, the other checks report the problem instead.
     """
     if missing := _missing(facts):
         names = [file.path if len(missing) == 1 else Path(file.path).name for file in missing]
@@ -54,7 +54,8 @@ def _missing(facts: Facts) -> list[MissingFile]:
     """Return the missing files that should be restored from a backup.
 
     The list is empty if a manifest was only moved or a recovery is unfinished, because other rules handle those cases.
-    It is also empty if the API server would start against an empty etcd.
+    It is also empty if restoring the files would start the API server against an empty etcd, which would make the nodes
+    stop their pods.
     """
     if facts.backup_with_files is None or facts.open_recovery:
         return []
@@ -73,10 +74,11 @@ def _lacks_manifest_of(program: str, facts: Facts) -> bool:
 
 
 def _role(facts: Facts, proof: Finding) -> Role:
-    """Treat missing files as the cause only if etcd or the API server is down, or a certificate is unusable.
+    """Decide whether missing files are the cause of an outage or only a risk. They are the cause only if etcd or the
+    API server is down, or a certificate is unusable.
 
-    Otherwise they are only a risk, because running processes keep the files in memory and API requests do not depend on
-    the controllers.
+    Otherwise, API requests still succeed: running processes keep the files in memory, and requests do not depend on the
+    controllers.
     """
     programs = {program for file in facts.missing_files for program in file.programs}
     stops_api_server = API_SERVER in programs and (facts.api_server is None or facts.is_api_server_down)
@@ -183,8 +185,8 @@ def _restore_steps(backup: SavedBackup, facts: Facts) -> Iterator[Step]:
 
 
 def _guarded(manifest: CompanionFile, host: HostFiles) -> CompanionFile:
-    """Return `manifest`. If it is etcd's manifest and the WAL is also missing, modify it so that etcd does not create a
-    new, empty cluster.
+    """Make a static pod manifest safe to restore. If it is etcd's manifest and the WAL is missing too, modify it so
+    that etcd does not create a new, empty cluster. Otherwise, return it unchanged.
     """
     text = manifest.content.decode()
     pod = read_pod(text)

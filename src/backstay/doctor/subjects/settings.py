@@ -120,7 +120,8 @@ def cannot_begin(facts: Facts, proof: Finding) -> Advice:
     if facts.is_new:
         return service.repair(facts, proof, "fix the etcd configuration", settings=changes)
     if "name" in changes and facts.serving_peers and facts.installation is not None and not facts.is_pod:
-        # Fix the name first, because `recover` cannot join under another member's name.
+        # Fix the member name first, because `recover` cannot join the cluster while this host is configured with
+        # another member's name.
         draft = Draft(facts.root, facts.installation)
         if draft.change(changes):
             return Repair("give this member the correct name without starting it", draft.steps)
@@ -152,7 +153,8 @@ def _rename(draft: Draft, name: str) -> None:
 def _drop_variables(draft: Draft) -> None:
     """Remove environment variables that duplicate a flag.
 
-    Flags in a systemd unit often refer to these variables, so the drop-in repeats the flags with their values expanded.
+    In a systemd unit, the flags often refer to these variables and would lose their values. The drop-in that unsets the
+    variables therefore also repeats the flags with the values filled in.
     """
     etcd = draft.etcd
     if etcd.set_twice and etcd.program is not None:

@@ -92,8 +92,9 @@ def _is_overdue(certificate: CertificateFile, now: datetime) -> bool:
 
 
 def _unloaded_authority(facts: Facts) -> Path | None:
-    """Return a CA file that has changed since etcd started, but only if etcd is rejecting the certificate of this
-    host's client or of another member.
+    """Return the CA file that may explain why etcd is rejecting a certificate, because the file has changed since etcd
+    started. The rejected certificate can belong to this host's client or to another member. Return None if no
+    certificate is being rejected.
     """
     etcd = facts.installation
     if etcd is None or facts.live is None or facts.options is None or not are_valid(facts):
@@ -226,8 +227,8 @@ def expired(facts: Facts, proof: Finding) -> Advice:
     CERTIFICATE_USAGE,
 )
 def wrong(facts: Facts, proof: Finding) -> Advice:
-    """Reissue the invalid certificates. If all certificates on this host are valid, advise checking that the hosts
-    trust the same CA.
+    """Return advice to reissue the invalid certificates. If all certificates on this host are valid, advise checking
+    that the hosts trust the same CA instead.
     """
     codes = {kind.code for kind in wrong.proven_by}
     broken = [

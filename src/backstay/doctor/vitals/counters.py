@@ -105,8 +105,8 @@ class Period:
     open_requests: Mapping[str, int] = field(default_factory=dict)
     """The number of in-flight requests per gRPC method: the lower of the counts at the start and the end of the period."""
     is_catch_up: bool = False
-    """Whether this period's snapshots were requested by the change archive rather than by a backup. The archive uses
-    snapshots to catch up on a backlog.
+    """Whether the snapshots taken during this period were for the change archive rather than for a backup. When
+    archiving falls behind, it downloads a snapshot to catch up.
     """
 
     @property
@@ -121,7 +121,9 @@ class Period:
 
     @property
     def slow_requests(self) -> int:
-        """The number of slow requests that etcd counted, plus the `RangeStream` calls if those were slow on average."""
+        """The number of slow requests. This is etcd's own count, plus all `RangeStream` calls if their average duration
+        was slow.
+        """
         lists = self.gain.requests.get(_STREAMED_LIST, 0)
         return self.gain.slow_requests + (lists if self.seconds_per_request(_STREAMED_LIST) >= _SLOW_SECONDS else 0)
 
@@ -134,8 +136,8 @@ class Period:
 
 
 def period_until(reading: Reading, earlier: Reading | None) -> Period:
-    """Return the period from `earlier` to `reading`, or from the start of the process if `earlier` is missing or
-    belongs to a different process.
+    """Return the period between two readings of etcd's counters. If there is no earlier reading from the same etcd
+    process, the period begins when the process started.
     """
     if earlier is not None and abs(reading.started - earlier.started) <= _SAME_START_SECONDS:
         waiting = dict(Counter(reading.open_requests) & Counter(earlier.open_requests))

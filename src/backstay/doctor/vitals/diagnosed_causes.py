@@ -182,11 +182,11 @@ def stalled_syncs(member: Vitals, members: Sequence[Vitals]) -> int:
 
 
 def _stalls_in_turn(member: Vitals, members: Sequence[Vitals]) -> Course | None:
-    """Detect stalled fsyncs that affect `member` and at least one other member. Return their `Course` for the cluster
-    as a whole, or `None` if they are too few or are over.
+    """Detect stalled fsyncs that affect `member` and at least one other member. Return whether the stalls are ongoing,
+    recurring or recent in the cluster as a whole, or `None` if there were too few or they have stopped.
 
-    Like symptoms, stalls are counted across members, because a stalled leader loses its leadership and the next stall
-    then hits the new leader.
+    A stalled leader loses its leadership, so the next stall hits the new leader. Stalls are therefore counted across
+    members, as symptoms are.
     """
     counts = [stalled_syncs(one, members) for one in members]
     if not stalled_syncs(member, members) or sum(map(bool, counts)) < 2 or sum(counts) < REPEATS:

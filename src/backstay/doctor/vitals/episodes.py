@@ -63,7 +63,9 @@ def episodes_of(events: Iterable[Event]) -> list[list[Event]]:
 
 
 def repeats(events: Sequence[Event], members: Sequence[Vitals]) -> int:
-    """Count the episodes in `events`, excluding those that began just after a backup started."""
+    """Count how often the problem in `events` has occurred, treating each episode (a group of events) as one
+    occurrence. Episodes that began just after the start of a backup are not counted.
+    """
     return sum(not backups_during(episode[:1], (), members) for episode in episodes_of(events))
 
 
@@ -76,8 +78,8 @@ def course_of_events(events: Sequence[Event], now: float, members: Sequence[Vita
 
 
 def course_of_periods(periods: Sequence[Period], member: Vitals) -> Course:
-    """Classify a problem that the metrics show in `periods` as recurring, recent or over. The log is used, if possible,
-    to determine when in the period it occurred.
+    """Classify a problem as recurring, recent or over. `periods` are the intervals in which the metrics show the
+    problem. Metrics do not show when in an interval it occurred, so the log is used for that if possible.
     """
     if sum(not period.has_backup for period in periods) >= REPEATS:
         return Course.REPEATED
@@ -91,8 +93,8 @@ def course_of_periods(periods: Sequence[Period], member: Vitals) -> Course:
 
 
 def backups_during(events: Sequence[Event], periods: Sequence[Period], members: Sequence[Vitals]) -> str:
-    """Return a clause to append to a message if a member was being backed up during the events or periods, or an empty
-    string otherwise.
+    """Check whether the events or periods coincided with a backup of a member. If they did, return a clause about that
+    backup to append to a message. Otherwise, return an empty string.
     """
     for member in members:
         catch_ups = [period for period in member.periods if period.is_catch_up]

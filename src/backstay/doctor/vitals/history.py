@@ -26,8 +26,9 @@ MOST_SAMPLES = 150
 
 _SPACING_SECONDS = 240
 _CATCH_UP_CHANGES = 500
-"""The number of changes in one period from which the change archive may have been catching up. The archive reads a
-large backlog from a snapshot. This value is half of that backlog size, because a backlog can span two periods.
+"""The minimum number of changes in one period that suggests that the change archive was catching up. The archive
+requests a snapshot when its backlog is large. This value is half of that backlog size, because a backlog can span two
+periods.
 """
 _BACKUP_LEAD_SECONDS = 30
 """The maximum delay between a backup's recorded start time and its snapshot request."""
@@ -36,7 +37,7 @@ _TRENDS = ((HOUR, 3), (6 * HOUR, 3), (24 * HOUR, 3), (KEPT_SECONDS, 2))
 window detects growth that happens once a day.
 """
 _FORESIGHT = 8
-"""The limit on extrapolating a trend, as a multiple of how long the trend has been observed."""
+"""How far a trend may be extrapolated into the future, as a multiple of the time for which it has been observed."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -89,7 +90,8 @@ def with_sample(samples: Sequence[Sample], new: Sample) -> tuple[Sample, ...]:
     before and after a stall.
     """
     if samples and 0 <= new.time - samples[-1].time < _SPACING_SECONDS:
-        return tuple(samples)  # Sampling more often would make one stall look like several.
+        # Skip a sample that follows the previous one too closely, because it could make one stall look like several.
+        return tuple(samples)
     recent = [*(sample for sample in samples if 0 < new.time - sample.time <= KEPT_SECONDS), new]
     hourly = {sample.time // HOUR: sample.time for sample in reversed(recent)}
     needed = {*hourly.values(), *(sample.time for sample in recent if new.time - sample.time <= HOUR)}
@@ -101,9 +103,10 @@ def with_sample(samples: Sequence[Sample], new: Sample) -> tuple[Sample, ...]:
 def periods_of(
     samples: Sequence[Sample], member_id: str, latest: Reading, backup_times: Sequence[float] | None = None
 ) -> Iterator[Period]:
-    """Yield the periods between consecutive readings of a member, ending with `latest`.
+    """Yield the periods between consecutive metrics samples of a member, ending with `latest`.
 
-    `backup_times` contains the start times of recent backups, or is `None` if the cluster has no change archive.
+    `backup_times` contains the start times of recent backups. It is used to distinguish snapshots taken for backups
+    from those taken for the change archive, and is `None` if the cluster has no change archive.
     """
     stored = (sample.readings[member_id] for sample in samples if member_id in sample.readings)
     earlier = None
@@ -114,8 +117,8 @@ def periods_of(
 
 
 def _is_catch_up(period: Period, backup_times: Sequence[float]) -> bool:
-    """Check whether the snapshots in `period` can be attributed to the change archive. This must be inferred because
-    etcd's metrics do not show who requested a snapshot.
+    """Check whether the snapshots in `period` were probably requested by the change archive to catch up on a backlog.
+    This must be inferred because etcd's metrics do not show who requested a snapshot.
     """
     if not period.gain.snapshots or period.gain.changes < _CATCH_UP_CHANGES:
         return False

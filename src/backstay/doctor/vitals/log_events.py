@@ -109,8 +109,8 @@ class RecentLog:
     complaint: Complaint | None = None
     fatal: Complaint | None = None
     restarts: int = 0
-    """The restart count reported by etcd's supervisor. This count has no timestamps, so it is set to 0 if the log
-    already shows when the restarts began.
+    """The number of times that the kubelet or systemd has restarted etcd. The count does not show when the restarts
+    happened, so it is set to 0 if the log already shows when they began.
     """
 
 
@@ -210,11 +210,13 @@ def heavy_key(text: str) -> str:
 
 
 def _end_of(life: Life, booted: float, changed: float) -> Event | None:
-    """Return the crash or stop event of a process that was later restarted. The event's `seconds` is the process
-    lifetime, or 0 if unknown.
+    """Return an event for the crash or stop of an etcd process that was later restarted. The event's `seconds` field is
+    the lifetime of the process, or 0 if unknown.
 
-    Return None for a failed start, because a later start has progressed further, and for a stop that applied a
-    configuration change.
+    Return None in two cases:
+
+    * The process failed to start. This no longer matters, because a later start got further.
+    * The process was stopped to apply a configuration change.
     """
     if life.replaced is None or not life.has_served:
         return None

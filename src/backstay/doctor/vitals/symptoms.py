@@ -114,8 +114,8 @@ def restarts_of(member: Vitals, members: Sequence[Vitals]) -> Symptom | None:
 
 
 def quick_restarts(member: Vitals) -> int:
-    """Return the number of restarts if `member` is currently restarting in quick succession, or 0 otherwise. These
-    restarts are not yet treated as a symptom.
+    """Return the number of restarts if `member` is currently restarting in quick succession, or 0 otherwise. This
+    reveals repeated restarts before they are reported as a symptom.
     """
     ends = member.events(EventKind.CRASH, EventKind.STOP)
     is_fresh = bool(ends) and member.now - ends[-1].time < SHORT_LIFE_SECONDS
@@ -126,8 +126,8 @@ def quick_restarts(member: Vitals) -> int:
 def _count_restarts(member: Vitals) -> int:
     """Count the recent restarts of `member`.
 
-    The kubelet keeps only the log of the previous container, so its restart count is used if the last process was
-    short-lived.
+    The kubelet keeps the log of only one previous container, so the logs miss most restarts in a crash loop. If the
+    last process was short-lived, the kubelet's restart count is therefore also used.
     """
     ends = member.events(EventKind.CRASH, EventKind.STOP)
     if member.log is None or not ends:
@@ -168,7 +168,8 @@ def _failed_start(member: Vitals) -> Symptom | None:
     """
     fatal = member.log.fatal if member.log is not None else None
     served = [event.time for event in member.events(EventKind.SERVING)]
-    # There is no evidence that a process is responding, for example if the pod is only known to be running.
+    # This symptom requires evidence that the old process is responding. It is not enough to know that the pod is
+    # running, for example.
     if not served and member.reading is None:
         return None
     if fatal is None or fatal.last <= max(
@@ -223,7 +224,9 @@ def slow_syncs(gain: Counters) -> str:
     """Describe excessive fsync or commit latency, or return an empty string. The slower the fsyncs, the fewer are
     needed to report them.
     """
-    limits = (  # Each entry: slow fsync count, latency threshold in seconds, minimum count, minimum fraction.
+    # Columns: number of slow fsyncs, their latency threshold in seconds, and the minimum number and fraction to
+    # report.
+    limits = (
         (gain.syncs_over_250ms, 0.25, 5, 0.1),
         (gain.syncs_over_250ms, 0.25, 20, 0.01),
         (gain.syncs_over_100ms, 0.1, 10, 0.5),
@@ -335,7 +338,11 @@ def _one_after_another(events: Sequence[Event]) -> int:
 
 
 def elections_of(members: Sequence[Vitals]) -> Symptom | None:
-    """Return a symptom for the leader elections since all members have been running, excluding requested leadership transfers."""
+    """Return a symptom that reports unexpected leader elections, or None.
+
+    Elections are counted only from the time when all members were running. Leadership transfers that were requested are
+    not counted.
+    """
     settled = settled_at(members)
     moves = sum(period.gain.leader_moves for member in members for period in member.last_hour)
     count = returns = 0
@@ -347,8 +354,8 @@ def elections_of(members: Sequence[Vitals]) -> Symptom | None:
         disconnects = sum(sum(period.gain.disconnects.values()) for period in periods)
         returns = max(returns, logged[EventKind.PEER_CONNECTED], disconnects)
     if count < REPEATS and count <= returns:
-        # Discount elections caused by restarts. Without a member's metrics, a new peer connection is the only evidence
-        # that it restarted.
+        # Ignore elections that restarts can explain. If a member's metrics are unavailable, a new peer connection is
+        # the only sign that it restarted, so those connections count as restarts.
         return None
     course = Course.REPEATED if count >= REPEATS else Course.OVER
     return Symptom(Sign.ELECTIONS, "", f"{counted(count, 'election')} in the last hour", course)

@@ -195,11 +195,11 @@ class AsyncCaller:
         raise self._failure(problems, methods.AUTHENTICATE.name)
 
     async def link(self, endpoint: Endpoint, *, has_choice: bool = False) -> AsyncLink:
-        """Return a connected link to `endpoint`. A refused connection is retried if there is no other endpoint to try
-        and this one has responded before.
+        """Return a connected `AsyncLink` to `endpoint`. If an endpoint that has responded before refuses the connection,
+        keep retrying, unless there is another endpoint to try.
 
-        Raises `EndpointUnreachable`, `EndpointTls`, `CredentialsUnreadable` or `CredentialsInvalid` within the dial
-        timeout plus the time needed to diagnose the failure.
+        Raises `EndpointUnreachable`, `EndpointTls`, `CredentialsUnreadable` or `CredentialsInvalid`. A failure takes at
+        most the dial timeout plus the time needed to diagnose it.
         """
         self._refuse_if_closed()
         link = self._own_link(endpoint)

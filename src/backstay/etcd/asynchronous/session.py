@@ -85,7 +85,9 @@ class AsyncSession:
 
     @property
     def is_inherited(self) -> bool:
-        """Whether the session was inherited through a fork, in which case the parent's renewals are not visible."""
+        """Whether this process is a fork of the process that created the session. A forked child cannot see whether the
+        parent has renewed the lease.
+        """
         return self._process != os.getpid()
 
     @property
@@ -123,8 +125,8 @@ class AsyncSession:
             self._stop_waiting()
 
     async def renew_if_late(self) -> None:
-        """Clear the lost flag if the lease can still be renewed. Use this only before the loss has been reported to the
-        application. May raise client errors.
+        """If the session is considered lost, try to renew its lease, and treat the session as valid again if that
+        succeeds. Call this only if the application has not been informed of the loss yet. May raise client errors.
         """
         if self.is_lost and await self._renew(None):
             self._was_late = False

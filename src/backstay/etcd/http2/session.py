@@ -63,7 +63,7 @@ class Call:
         self.window = 0
         """The receive window of this call if `widen_window` has enlarged it, or 0 otherwise."""
         self.at_second_answer: bytes | None = None
-        """A message to send as soon as the server's second message starts to arrive."""
+        """A request message to send on this call as soon as the server's second response message starts to arrive."""
 
     def read_in_pieces(self, *, at_second_answer: bytes | None = None) -> None:
         """Deliver each message in chunks as it arrives, followed by `END_OF_MESSAGE`. Call this before sending the

@@ -21,19 +21,22 @@ DEFAULT_PAGE_KEYS = 1000
 _FIRST_PAGE_KEYS = 50
 """The key limit of the first request that includes values, when their sizes are not yet known."""
 _MOST_VALUES = 400
-"""The maximum key limit of a request that includes values. Large values may follow small ones, and etcd builds each
-response in memory.
+"""The maximum number of keys per request when values are included. The cap is needed because large values may follow
+small ones, and etcd builds each response in memory.
 """
 _PAGE_BYTES = 2 << 20
 _WINDOW_KEYS = 2000
 """The target number of keys per window. Counting this many keys costs etcd about as much as one extra request."""
 _MOST_WINDOW_KEYS = 5 * _WINDOW_KEYS
 _WINDOW_VALUES = 750
-"""The target number of keys per window when values are included. It is lower because those pages are shorter."""
+"""The target number of keys per window (the key range of one request) when values are read too. It is lower than for
+keys alone, because a page with values contains fewer keys.
+"""
 _MOST_WINDOW_VALUES = 3 * _WINDOW_VALUES
 _GROWTH_BITS = 4
-"""The number of bits by which a window is widened if it contained too few keys. Faster growth would cross a gap in the
-key space in fewer requests, but etcd would have to count more of the keys beyond the gap.
+"""How quickly the key range of a request (the window) grows if it contained too few keys, in bits. Faster growth would
+cross an empty part of the key space in fewer requests. However, it would also overshoot further, so etcd would have to
+count more keys.
 """
 
 
@@ -68,10 +71,10 @@ class PageReader:
         return range_request(self._key, self._options | bounds)
 
     def accept(self, response: RangeResult) -> RangeResult | None:
-        """Advance past `response` and return it as a page whose `count` and `more` refer to the remainder of the whole
-        range.
+        """Process a response and return it as the next page. Its `count` and `more` are adjusted to describe the rest
+        of the whole range, rather than only the part that was requested.
 
-        Return `None` if the window was empty and more keys follow.
+        Return `None` if that part was empty and more keys follow.
         """
         self._revision = self._revision or response.header.revision
         if self._window_end == self._range_end:
@@ -111,13 +114,17 @@ class _Window:
         self._was_too_wide = True
 
     def end_after(self, key: bytes) -> bytes | None:
-        """Return the end of the window that starts at `key`, or None if it extends past the last possible key."""
+        """Return the end of the key range (window) to request, starting at `key`. Return None if the range would extend
+        past the last possible key.
+        """
         length = math.ceil(self._bits / 8)
         end = _number(key, length) + (1 << (8 * length - self._bits))
         return end.to_bytes(length) if end.bit_length() <= 8 * length else None
 
     def adjust(self, response: RangeResult) -> None:
-        """Adjust the width based on the number of keys that etcd counted in the last window."""
+        """Widen or narrow the key range for the next request, based on the number of keys that etcd counted in the
+        previous range.
+        """
         is_too_wide = response.count > self._most_keys
         if is_too_wide:
             self._bits += round(math.log2(response.count / self.keys))
@@ -130,7 +137,9 @@ class _Window:
 
 
 def _bits_for_density(page: RangeResult, keys: int) -> int:
-    """Return the window size in bits that would cover `keys` keys at the same density as in `page`."""
+    """Estimate how wide a key range must be to contain `keys` keys, assuming that they are as densely spaced as in
+    `page`. The result is a number of bits, which stands for a width of `2 ** -bits` (see `_Window`).
+    """
     first = page.items[0].key
     last = page.items[-1].key
     length = max(len(first), len(last))

@@ -257,8 +257,8 @@ def status_of(message: rpc.StatusResponse) -> MemberStatus:
 
 
 def hash_kv_of(message: rpc.HashKVResponse, asked: Revision) -> HashKV:
-    """Convert a `HashKVResponse` message to a `HashKV`. `asked` is the requested revision, which etcd versions before
-    3.6 do not return.
+    """Convert a `HashKVResponse` message to a `HashKV`. The caller passes the requested revision as `asked`, because
+    etcd versions before 3.6 do not include it in the response.
     """
     hashed = asked or message.hash_revision or message.header.revision
     return HashKV(

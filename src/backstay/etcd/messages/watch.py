@@ -122,8 +122,9 @@ def reports_progress_in_order(version: str) -> bool:
 class WatchPosition:
     """The position from which a watch resumes after a lost connection.
 
-    Periodic progress notifications advance the position. Responses to explicit progress requests advance it only if
-    `trusts_reports` is set (see `reports_progress_in_order`).
+    etcd's periodic progress notifications always advance the position. A response to an explicit progress request
+    advances it only if `trusts_reports` is set, because older etcd versions send that response ahead of pending events
+    (see `reports_progress_in_order`).
     """
 
     def __init__(self, request: WatchRequest) -> None:

@@ -108,8 +108,9 @@ class Candidate:
         return self.session.client.kv.txn((self.is_there,), (Operation.range(self.key, count_only=True),))
 
     def _advance(self, value: bytes, ends: float) -> Header | None:
-        """Return the response header if this candidate is the oldest. Otherwise, wait for its predecessor until the
-        deadline `ends` and return `None`.
+        """Make one attempt to acquire the lock or win the election. If this candidate is first in the queue, return the
+        response header. Otherwise, wait for the candidate ahead of it, at most until the deadline (`ends`), and return
+        `None`.
         """
         self.revision = self.revision or self._write_key(value)
         before = Operation.range(
@@ -141,7 +142,9 @@ class Candidate:
         return present.items[0].create_revision if isinstance(present, RangeResult) else answer.header.revision
 
     def _wait_for_deletion(self, key: bytes, revision: int, ends: float) -> None:
-        """Wait until `key` is deleted after `revision`, the session is over or the deadline `ends` is reached."""
+        """Wait until `key` is deleted at a revision after `revision`. Stop waiting if the session ends or the monotonic
+        clock reaches the deadline `ends`.
+        """
         watcher = self.session.watch(key, revision)
         try:
             while (left := ends - time.monotonic()) > 0:

@@ -95,7 +95,9 @@ class Session:
 
     @property
     def is_inherited(self) -> bool:
-        """Whether the session was inherited through a fork, in which case the parent's renewals are not visible."""
+        """Whether this process is a fork of the process that created the session. A forked child cannot see whether the
+        parent has renewed the lease.
+        """
         return self._process != os.getpid()
 
     @property
@@ -133,8 +135,8 @@ class Session:
             self._stop_waiting()
 
     def renew_if_late(self) -> None:
-        """Clear the lost flag if the lease can still be renewed. Use this only before the loss has been reported to the
-        application. May raise client errors.
+        """If the session is considered lost, try to renew its lease, and treat the session as valid again if that
+        succeeds. Call this only if the application has not been informed of the loss yet. May raise client errors.
         """
         if self.is_lost and self._renew(None):
             self._was_late = False
@@ -178,7 +180,8 @@ class Session:
                 failures = 0
             except errors.BackstayError as problem:
                 failures += 1
-                # Whatever the error, the lease remains valid until it is considered lost.
+                # A failed renewal does not end the session by itself, whatever the error. The lease stays valid until
+                # it is considered lost.
                 if not problem.kind.retryable and self.is_lost:
                     self.end()
         self._revoke(self._ttl_seconds)

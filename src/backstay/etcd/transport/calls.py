@@ -118,7 +118,9 @@ class Caller:
 
     def close(self) -> None:
         """Close all connections. Safe to call more than once."""
-        self._is_closed = True  # Set this before closing the connections, because `link` checks it after connecting.
+        # Set the flag first, because `link` checks it after connecting and could otherwise leave a new connection
+        # open.
+        self._is_closed = True
         links, self._links = list(self._links.values()), {}
         for link in links:
             if link.connection is not None:
@@ -218,11 +220,11 @@ class Caller:
         raise self._failure(problems, methods.AUTHENTICATE.name)
 
     def link(self, endpoint: Endpoint, *, has_choice: bool = False) -> Link:
-        """Return a connected link to `endpoint`. A refused connection is retried if there is no other endpoint to try
-        and this one has responded before.
+        """Return a connected `Link` to `endpoint`. If an endpoint that has responded before refuses the connection,
+        keep retrying, unless there is another endpoint to try.
 
-        Raises `EndpointUnreachable`, `EndpointTls`, `CredentialsUnreadable` or `CredentialsInvalid` within the dial
-        timeout plus the time needed to diagnose the failure.
+        Raises `EndpointUnreachable`, `EndpointTls`, `CredentialsUnreadable` or `CredentialsInvalid`. A failure takes at
+        most the dial timeout plus the time needed to diagnose it.
         """
         self._refuse_if_closed()
         link = self._own_link(endpoint)

@@ -30,7 +30,9 @@ class Extension:
     """The new leaf pages of the extended bucket."""
     meta: Meta
     passing_pages: int
-    """The number of added pages other than `leaves`. These pages normally become free when the database is next extended."""
+    """The number of added pages other than the new leaf pages in `leaves`. The next append to the database normally
+    frees these pages again.
+    """
 
     @property
     def size(self) -> int:
@@ -43,7 +45,9 @@ class Extension:
         return layout.encode_meta_pages(self.meta)
 
     def next_meta_page(self, database: Database) -> tuple[int, bytes]:
-        """Return the offset and content of the meta page that commits this extension to `database` in place."""
+        """Return the offset and content of the meta page that commits the appended pages when it is written into the
+        existing file of `database`.
+        """
         number = 1 if database.metas[0] is database.meta else 0
         # bbolt writes transaction N to meta page N % 2. Choose the transaction ID so that bbolt's next transaction
         # overwrites the older meta page.
@@ -55,10 +59,11 @@ class Extension:
 def extend(
     database: Database, grown: bytes, write: WriteLeaves, others: Mapping[bytes, Iterable[Item]], sink: Sink
 ) -> Extension:
-    """Append the items produced by `write` to the bucket `grown`, and replace the content of all other buckets with
-    `others`.
+    """Extend a database by appending items to one bucket and replacing the contents of all other buckets.
 
-    `sink` receives the bytes that follow the end of `database`. Raises `FormatError` for invalid data.
+    `grown` is the name of the bucket to append to, and the callback `write` writes its new items. `others` contains the
+    new contents of the other buckets. The bytes to append to the file of `database` are written to `sink`. Raises
+    `FormatError` for invalid data.
     """
     begin = database.meta.high_water
     writer = PageWriter(sink, database.page_size, begin)

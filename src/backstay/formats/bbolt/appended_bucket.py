@@ -45,7 +45,9 @@ class Grown:
         return chain(self.bucket.items(), self.more)
 
     def fills_more_than(self, size: int) -> bool:
-        """Check whether the bucket is not inline and its items, together with a page header, take more than `size` bytes."""
+        """Check whether the bucket's items and a page header together take more than `size` bytes. Always false for an
+        inline bucket.
+        """
         if not self.bucket.root:
             return False
         taken = accumulate(len(key) + len(value) + layout.ELEMENT_SIZE for key, value in self.bucket.items())
@@ -75,8 +77,8 @@ class Grown:
         return ((data[key:value], data[value:end]) for _, key, value, end in spans)
 
     def old_leaves(self, first_page: int, page_size: int) -> OldLeaves | None:
-        """Return all leaves except the last if they are already at the pages where `build` would write them, or `None`
-        otherwise.
+        """Return the existing leaf pages that can be copied unchanged, which are all but the last. Return `None` unless
+        they already have the page numbers that `build` would assign to them.
         """
         buffer, leaves = self.database.buffer, list(self.bucket.leaf_pages())
         if len(leaves) < 2 or page_size != self.database.page_size:

@@ -171,7 +171,9 @@ class NativeWriter:
         return self.write_tree(iter(()), 0)
 
     def write_tree(self, items: Iterator[Item], flags: int, head: Iterable[Item] = ()) -> int:
-        """Write leaf pages for `head` and `items`, followed by their branch pages, and return the root page number."""
+        """Write a B+ tree and return its root page number. The leaf pages contain the items in `head` and then those in
+        `items`, and are followed by the branch pages.
+        """
         self._add(iter(head), flags)
         self._add(items, flags)
         while (root := self._writer.finish(BATCH_BYTES)) is None:
@@ -181,7 +183,7 @@ class NativeWriter:
 
     def _add(self, items: Iterator[Item], flags: int) -> None:
         outcome: bool | bytes = False
-        """True once `items` is exhausted, or the first key that could not be written."""
+        """The writer's last result: True once all items are written, or the first key that could not be written."""
         while not outcome:
             if isinstance(items, native.extension.SortedRecords):
                 outcome = self._writer.add_sorted(items, BATCH_BYTES)

@@ -106,7 +106,9 @@ class StructureCheck:
             )
 
     def adopt(self, in_use: bytes, reachable_pages: int) -> None:
-        """Reuse the result of another tree walk that found no problems. `in_use` has one byte per page."""
+        """Reuse the result of another walk through the B+ tree that found no problems. `in_use` has one byte per page,
+        which indicates whether that page is in use.
+        """
         self._in_use[:] = in_use
         self.reachable_pages = reachable_pages
 

@@ -150,8 +150,8 @@ def pages_in_file(database: Database) -> int:
 def in_order(
     found: Found, page_size: int, lower: bytes, upper: bytes | None, is_key: Callable[[bytes], bool]
 ) -> list[Found]:
-    """Split a leaf into pieces that contain only valid, ascending keys within the bounds. Other elements are discarded,
-    and a new piece starts after each gap.
+    """Split a leaf page into sequences of usable elements. An element is usable if its key is valid, lies within the
+    bounds and is greater than the previous key. Any other element is discarded and ends the current sequence.
     """
     pieces, before, broken = [list[tuple[int, int, int, int]]()], b"", set(found.broken)
     data, spans, _ = found.elements
@@ -193,8 +193,8 @@ def _found(page: Page) -> Found:
 
 
 def _is_whole(elements: Elements, lower: bytes, upper: bytes | None, is_key: Callable[[bytes], bool]) -> bool:
-    """Check whether all keys in a leaf are ascending and within the bounds. Without an upper bound, `is_key` must also
-    accept them.
+    """Check whether the keys in a leaf page are in ascending order and between `lower` and `upper`. If there is no
+    upper bound, each key must also pass the `is_key` check.
     """
     if not keys_in_order(elements, lower, upper):
         return False
@@ -204,8 +204,8 @@ def _is_whole(elements: Elements, lower: bytes, upper: bytes | None, is_key: Cal
 def _pieces(
     page: Page, found: Found, lower: bytes, upper: bytes | None, is_key: Callable[[bytes], bool]
 ) -> Iterator[Found | Hole]:
-    """Yield the usable parts of a partly overwritten leaf, and a `Hole` for each lost key range. Raises `FormatError`
-    if no part is usable.
+    """Salvage a leaf page that has been partly overwritten. Yield its usable parts, and a `Hole` for each key range
+    that was lost. Raises `FormatError` if no part is usable.
     """
     pieces = in_order(found, (page.end - page.offset) // (page.overflow + 1), lower, upper, is_key)
     if not pieces:

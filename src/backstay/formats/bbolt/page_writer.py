@@ -30,9 +30,9 @@ class PageWriter:
         self.next_page = next_page
         self.item_count = 0
         self.hash = 0
-        """The CRC-32C of all non-bucket elements, if `hashed` is set.
+        """The CRC-32C of all elements that are not buckets, computed only if `hashed` is set.
 
-        `builder` adds the bucket names and the elements of inline buckets.
+        Bucket names and the elements of inline buckets are added to the hash by the `builder` module.
         """
         self._hashed = hashed
         self._sink = sink
@@ -58,7 +58,9 @@ class PageWriter:
         return self.write_tree(iter(items), 0)
 
     def write_tree(self, items: Iterator[Item], flags: int, head: Iterable[Item] = ()) -> int:
-        """Write leaf pages for `head` and `items`, followed by their branch pages, and return the root page number."""
+        """Write a B+ tree that contains the items in `head` followed by `items`, and return its root page number. The
+        leaf pages are written first, then the branch pages.
+        """
         older, self._leaves = self._leaves, []
         leaves = older + self.write_leaves(chain(head, items), flags)
         return self.write_branches(leaves or [self._write_leaf([], layout.HEADER_SIZE, flags)])

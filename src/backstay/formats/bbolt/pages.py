@@ -119,7 +119,8 @@ def decode_branch(page: Page) -> list[Child]:
             raise page.fail("branch key is outside its page", start)
         room -= key_size
         if room < 0:
-            # Without this check, a malicious page could contain one large key that 65,535 children all refer to.
+            # Limit the total size of the keys to the page size. Otherwise, a malicious page could contain one large key
+            # that 65,535 children all refer to.
             raise page.fail("branch keys overlap each other", start)
         children.append(Child(page.buffer[key_start : key_start + key_size], number))
         start += layout.ELEMENT_SIZE

@@ -173,8 +173,10 @@ def record_at(data: Buffer, offset: int) -> tuple[WalRecord, int] | None:
 
 
 def next_start(data: Buffer, offset: int) -> int | None:
-    """Find the offset of the first intact frame at or after `offset`. A frame is considered intact if the next record's
-    checksum follows from its own.
+    """Find the offset of the first intact frame at or after `offset`.
+
+    WAL checksums are cumulative. A frame is therefore considered intact if extending its checksum with the next
+    record's data gives the next record's checksum.
     """
     for match in _RECORD_START.finditer(data, offset + layout.LENGTH_FIELD.size):
         start = match.start() - layout.LENGTH_FIELD.size

@@ -180,10 +180,11 @@ def decode_snapshot(data: bytes) -> SnapshotRecord:
 
 
 def follows_a_restore(founding_changes: int, snapshots: Iterable[SnapshotRecord]) -> bool:
-    """Check whether a WAL that starts at entry 1 was created by a restore, in which case it does not contain the
-    restored keys.
+    """Check whether a WAL that starts at entry 1 was created by a restore. Such a WAL looks complete but does not
+    contain the restored keys.
 
-    A restore writes a snapshot record directly after the first `founding_changes` entries, which add the members.
+    The first `founding_changes` entries add the members. A restore can be recognised because it writes a snapshot
+    record directly after those entries.
     """
     return any(0 < snapshot.index <= founding_changes for snapshot in snapshots)
 

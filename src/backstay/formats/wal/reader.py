@@ -66,11 +66,13 @@ class LogEnd(NamedTuple):
 
 @dataclass(slots=True)
 class Log:
-    """The result of reading a WAL. `entries` contains the consecutive entries above `from_index`.
+    """The result of reading a WAL, starting after the index `from_index`.
 
-    `last_index` and `last_term` describe the last entry, even if it was not requested, and are 0 for an empty WAL.
-    `end` is None if there was nothing to read. `earlier` contains the last few consecutive entries that were read at or
-    below `from_index`.
+    * `entries`: the consecutive entries after `from_index`.
+    * `earlier`: the last few consecutive entries that were read up to and including `from_index`.
+    * `last_index`, `last_term`: the index and term of the WAL's last entry, even if it is not in `entries`. Both are 0
+      for an empty WAL.
+    * `end`: where the WAL ends, or None if there was nothing to read.
     """
 
     from_index: int

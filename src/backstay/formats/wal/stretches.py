@@ -44,8 +44,8 @@ class Stretch:
         self.commit = 0
         """The highest commit index recorded within this range of WAL entries."""
         self.damage = ""
-        """A description of what interrupted this range of entries. Empty if the range extends to the end of the WAL or
-        to a torn final record.
+        """A description of the problem that ended this range of WAL entries. Empty if the range extends to the end of
+        the WAL or to a partially written final record.
         """
         self._segments = segments
         self._places, self._sizes = array("Q"), array("I")
@@ -181,7 +181,8 @@ class Stretches:
                     self.is_torn = True
                     return
                 self._close(f"{name} is corrupt at offset {offset}: {unusable}")
-                # Use only the checksum of the following record, because its content cannot be verified.
+                # The record after the corruption cannot be verified, so skip its content. Keep its checksum, which is
+                # needed to verify the records that follow.
                 found = record_at(data, following) if following is not None else None
                 if found is None:
                     self._checksum = 0
@@ -189,11 +190,12 @@ class Stretches:
             offset, self._checksum = found[1], found[0].checksum
 
     def _skim(self, number: int, offset: int) -> int:
-        """Read a series of common records starting at `offset`, and return the offset after them.
+        """Read a series of WAL records of the most common kinds, starting at `offset`, and return the offset after
+        them.
 
-        This is several times faster than `_take`. It handles hard states and consecutive entries that contain a
-        request, provided that the term has not changed. Only the last record's checksum is verified, because it also
-        covers the data of the earlier records.
+        This fast path is several times faster than `_take`. It handles only hard states and consecutive entries that
+        contain a request, and only while the term stays the same. WAL checksums are cumulative, so verifying the last
+        record's checksum also covers the earlier records.
         """
         stretch = self._open
         if stretch is None or not offset or stretch._terms[-1:] != [self._state_term]:
@@ -266,7 +268,8 @@ class Stretches:
 
     def _take_commit(self, commit: int) -> None:
         self.highest_index = max(self.highest_index, commit)
-        # A commit index beyond the last entry refers to a snapshot from the leader, which may replace these entries.
+        # Ignore a commit index that is beyond the last entry. It refers to a snapshot from the leader, which may
+        # replace these entries, so it does not show that they are committed.
         if self._open is not None and commit <= self._open.last_index:
             self._open.commit = max(self._open.commit, commit)
 
@@ -289,8 +292,8 @@ class Stretches:
 
 
 def _is_written_partly(data: Buffer, offset: int) -> bool:
-    """Check whether the segment's trailing zeros begin inside the frame at `offset`, which indicates a short write. A
-    short write can stop at any byte.
+    """Check whether the WAL frame at `offset` was only partly written, which is the case if the segment's trailing
+    zeros begin inside the frame. A partial write can stop at any byte.
     """
     length, _ = layout.split_length_field(layout.LENGTH_FIELD.unpack_from(data, offset)[0])
     return used_size(data, offset) < offset + layout.LENGTH_FIELD.size + length

@@ -44,8 +44,8 @@ def with_working_address(etcd: Installation, root: Path) -> Installation:
         elif url.startswith("http:") or certified_hosts(etcd, [host_of(url)]):
             return _with_first(etcd, url)
         elif urls_of(etcd.flags, ADVERTISED) in ([], [DEFAULT_PEER_URL]):
-            # Overriding the server name would also affect connections to other members, so only do it if this etcd
-            # cannot have peers.
+            # Verify the certificate against the original endpoint's host name. This override would also apply to
+            # connections to other members, so it is used only for an etcd that cannot have peers.
             return verified_as(_with_first(etcd, url), host_of(etcd.endpoint))
     return etcd
 
@@ -74,8 +74,8 @@ def _with_first(etcd: Installation, url: str) -> Installation:
 
 
 def _may_work(url: str, root: Path) -> bool:
-    """Check whether `url` is likely to be reachable. If etcd is down, only name resolution can be tested, and only when
-    `root` is `/`.
+    """Check whether `url` is likely to be reachable. If etcd is down, a connection cannot be tested, so only check that
+    the hostname resolves. That check is skipped unless `root` is `/`.
     """
     port = port_of(url)
     if any(host_of(f"//{address}") in EVERYWHERE for address in addresses_with_server(port)):

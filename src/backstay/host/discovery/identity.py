@@ -70,8 +70,9 @@ def is_from_other_etcd(endpoint: str, etcd: Installation | None, addresses: Coll
     """Check whether a backup taken from `endpoint` must be from a different etcd, even though the members look the
     same.
 
-    An etcd with the default peer URL cannot have members on other hosts. Any other etcd is identified by its members
-    instead.
+    An etcd with the default peer URL cannot have members on other hosts, so an endpoint on another host must be a
+    different etcd. For an etcd with any other peer URL, the result is False because its members are enough to identify
+    it.
     """
     if etcd is None or not endpoint or urls_of(etcd.flags, ADVERTISED) not in ([], [DEFAULT_PEER_URL]):
         return False

@@ -241,7 +241,9 @@ class EtcdHost:
     """The name of a container that is a kind or minikube control-plane node. Set only if the host itself has no etcd."""
     is_selected: bool = False
     neighbours: frozenset[Path] = frozenset()
-    """The data directories of other etcd instances that are not in `found`. Set only for a manually started etcd."""
+    """The data directories of any other etcd instances that the `found` field does not list. Set only for a manually
+    started etcd.
+    """
 
     def others_than(self, etcd: Installation) -> tuple[Installation, ...]:
         """Return the other etcd instances on this host, ignoring stale configurations for the same endpoint, such as a
@@ -295,9 +297,10 @@ class EtcdHost:
         return next((finding for finding in self.findings if finding.subject.startswith(f"{self.manifests}/")), None)
 
     def rivals_of(self, manifest: Path, program: str) -> tuple[StaticPod, ...]:
-        """Return the copies of `manifest` that the kubelet runs in addition to it or instead of it.
+        """Return the static pods that duplicate `manifest`. The kubelet runs such a duplicate in addition to the
+        original or instead of it.
 
-        A second etcd with its own name and data is not treated as a copy.
+        A second etcd with its own name and data is not a duplicate.
         """
         names = {pod.name for pod in self.static_pods if pod.path == manifest} or {program}
         of_their_own = {installation.manifest for installation in self.found if installation.manifest != manifest}

@@ -215,8 +215,8 @@ def _without_repetitions(found: list[Installation]) -> list[Installation]:
 
 
 def _is_wrong_guess(installation: Installation, found: Sequence[Installation]) -> bool:
-    """Check whether this installation was wrongly inferred from kubeadm's certificates. That is the case if an etcd run
-    by a systemd unit or container uses the same CA certificate or data directory.
+    """Check whether an etcd installation that was inferred only from kubeadm's certificates is a false match. It is
+    false if another etcd, run by a systemd unit or a container, uses the same CA certificate or data directory.
     """
     if installation.kind is not InstallationKind.KUBEADM_FILES:
         return False

@@ -61,11 +61,11 @@ def read_etcd(files: HostFiles, host_path: str, kind: InstallationKind) -> Insta
 
 
 def _unmounted(outside: Mapping[str, str | None], container: Container, files: HostFiles) -> tuple[str, ...]:
-    """Return the flags whose paths are not mounted from the host.
+    """Return the etcd flags whose paths are not mounted from the host.
 
-    If the container has no host mounts, its certificates are assumed to be in the image, and only the data and WAL
-    directories are reported. They are reported only after a kubelet has run the pod, because until then the manifest
-    may merely describe an etcd that runs outside a container.
+    A container without any host mounts is a special case. Its certificates are assumed to be in the image, so only the
+    data and WAL directories are reported. Even those are reported only once a kubelet has run the pod. Until then, the
+    manifest may merely describe an etcd that runs outside a container.
     """
     names = [name for name, path in outside.items() if path is None]
     if container.sees_host:

@@ -33,8 +33,8 @@ _MEMBER_NOTES = ("member_id", removal_note.NAME)
 to a different member.
 """
 _PROXY = "proxy"
-"""The directory in which etcd 2 stored proxy data. A member does not start while it exists. A regular file with this
-name is a `hold_file`.
+"""The name of the directory in which etcd 2 stored proxy data. A member does not start while this path exists. If it is
+a regular file, it is a marker that deliberately blocks startup (see `hold_file`).
 """
 _MODE = 0o700
 
@@ -101,7 +101,9 @@ class DirectoryExchange:
 
     @property
     def is_untouched(self) -> bool:
-        """Whether the restored data exists and nothing has moved yet."""
+        """Whether the swap has not started yet: the restored data is still in its temporary location, and the old data
+        has not been moved aside.
+        """
         return all(os.path.lexists(one.restored) and not os.path.lexists(one.kept) for one in self.renames)
 
 
@@ -178,7 +180,9 @@ def _member_notes(directory: Path) -> Iterator[Path]:
 
 
 def _remove_emptied(directory: Path, parts: Collection[str]) -> None:
-    """Remove the parent directories of `parts` within `directory` if the swap has left them empty."""
+    """Remove the subdirectories of `directory` that are empty after the data directory swap. Only the parent
+    directories of the relative paths in `parts` are considered.
+    """
     for part in parts:
         for parent in Path(part).parents:
             with contextlib.suppress(OSError):

@@ -162,11 +162,11 @@ def last_error(host: Host, data_directory: Path, since: datetime) -> str:
 def find_components(
     host: Host, discovery: EtcdHost, etcd: Installation, *, with_kubernetes: bool = True
 ) -> tuple[Component, ...]:
-    """Return the components to stop on this host, in `STOP_ORDER`. These are etcd and, if `with_kubernetes` is set, the
-    other control-plane components.
+    """Return the components to stop on this host, in `STOP_ORDER`: etcd and, if `with_kubernetes` is set, the other
+    control-plane components.
 
-    `with_kubernetes` is ignored in two cases: a k0s unit always includes the API server, and a manually started etcd is
-    always returned alone.
+    `with_kubernetes` is ignored in two cases. On k0s, the API server is always included because it runs in the same
+    unit. If etcd was started manually, only etcd is returned.
     """
     if etcd.unit == K0S_UNIT:
         return _components_of_k0s(host, etcd)

@@ -158,8 +158,8 @@ class HostMember(ABC):
         """Ask the supervisor to stop this member. Its processes may still be running afterwards; see `wait_stopped`."""
 
     def terminate(self) -> bool:
-        """After `stop`, terminate any processes that the supervisor may leave running. Return False if stopping them is
-        left to the supervisor.
+        """Terminate any of the member's processes that the supervisor may leave running after `stop`. Return False if
+        this method does not terminate them because that is the supervisor's job.
         """
         return False
 
@@ -202,7 +202,9 @@ class HostMember(ABC):
         """Start a new member as a learner, suspending the supervisor's timeouts until it has copied the cluster's data."""
 
     def restore_start_limits(self) -> None:
-        """Restore the timeouts that an interrupted `start_learner` suspended, unless `start` already does so."""
+        """Restore the supervisor's timeouts if `start_learner` was interrupted while they were suspended.
+        Implementations whose `start` method already restores them need not do anything.
+        """
 
     @abstractmethod
     def restart(self, *, is_changed: bool = False) -> None:

@@ -37,7 +37,9 @@ class K0sMember(UnitMember):
         return True
 
     def start_learner(self, wait_until_copied: Callable[[], None]) -> None:
-        """Start the member normally. systemd does not wait for k0s to become ready, so there is no timeout to suspend."""
+        """Start the member normally. There is no start timeout to suspend, because systemd does not wait for k0s to
+        become ready.
+        """
         self.start()
 
     def exchange_data(self, data_directory: Path, exchanges: Sequence[DirectoryExchange]) -> None:

@@ -33,8 +33,8 @@ class PodMember(HostMember):
         return not hold_file.is_held(self._directory) or is_locked(self._directory / "member/snap/db")
 
     def start_obstacles(self) -> Maybe[tuple[Obstacle, ...]]:
-        """Report no obstacles. The etcd pod should be able to start, because backstay's own pod has already started on
-        the same node with the same image, volumes and Secrets.
+        """Report that nothing prevents the etcd pod from starting. backstay's own pod has already started on the same
+        node with the same image, volumes and Secrets, so the etcd pod should be able to start too.
         """
         return ()
 
@@ -63,7 +63,8 @@ class PodMember(HostMember):
         self.start()
 
     def exchange_data(self, data_directory: Path, exchanges: Sequence[DirectoryExchange]) -> None:
-        self._stop_pod()  # Stop the pod again, because the startup script of a re-created pod might modify the files.
+        # Stop the pod again in case it has been re-created, because its startup script might modify the files.
+        self._stop_pod()
         with hold_file.carried_over(data_directory, exchanges, self.disk):
             super().exchange_data(data_directory, exchanges)
 

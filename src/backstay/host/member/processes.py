@@ -17,9 +17,13 @@ from backstay.runtime import file_status
 
 _DELETED = " (deleted)"
 _OUTSIDE_OF_MOUNT = PurePosixPath("/")
-"""The path that Linux reports for an open file that has been moved out of a container's volume."""
+"""The path that Linux reports for an open file after the file has been moved out of the container's volume and so has
+no path inside the container.
+"""
 _LOCK_OF_DESCRIPTOR = -1
-"""The PID that Linux reports as the holder of etcd's WAL locks. The database lock is reported with the real PID."""
+"""The placeholder that Linux reports instead of a PID as the holder of etcd's WAL locks. Only the database lock is
+reported with etcd's real PID.
+"""
 
 
 class FileRole(StrEnum):
@@ -103,8 +107,8 @@ def has_data_directory(host: Host, process: Process, names: Sequence[str]) -> Ma
 def removed_file(host: Host, process: Process, names: Sequence[str]) -> RemovedFile | None:
     """Return the database or WAL segment that `process` has open but will not find when it restarts.
 
-    Return None if this cannot be confirmed, because a startup script may have given the process a different directory
-    from the one in `names`.
+    A startup script may have given the process a different directory from the one in `names`. Return None if it cannot
+    be confirmed that the file will be missing.
     """
     if not names:
         return None

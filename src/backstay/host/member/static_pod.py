@@ -161,8 +161,8 @@ class StaticPodMember(HostMember):
             for name in ("kubepods.slice", "kubepods", "cpu/kubepods.slice", "cpu/kubepods")
         ):
             return False
-        # This kubelet does not create cgroups for its pods. Only etcd can be identified by other means, namely its data
-        # directory.
+        # This kubelet does not create cgroups for its pods, so the cgroup cannot show which pod a process belongs to.
+        # Only etcd can be identified in another way, by its data directory.
         namesakes = [other for other in self.host.processes() if other.runs(self.program)]
         if self.program != ETCD and len(namesakes) == 1:
             return True

@@ -61,10 +61,10 @@ def choose_event(statuses: Sequence[ClusterStatus], at: datetime | None) -> tupl
 
 
 def note_for_other_places(status: ClusterStatus, event: Event) -> Acceptance | None:
-    """Return the acknowledgement of `event` to pass on to other destinations.
+    """Return the acknowledgement of the data loss `event`, for passing on to other destinations.
 
-    Return None if the acknowledgement would be ambiguous, because `status` also lists an earlier event and there are no
-    key counts to distinguish the two.
+    If `status` also lists an earlier event, key counts are needed to tell which event the acknowledgement refers to.
+    Return None if there is an earlier event and no such counts.
     """
     is_ambiguous = not event.backup.is_deletion and any(one.backup.since < event.backup.since for one in status.events)
     return None if is_ambiguous else acceptance_of(status.cluster, event.backup)
@@ -102,11 +102,11 @@ def give_up(
     note: Acceptance | None = None,
     keys: Sequence[SigningKey] = (),
 ) -> None:
-    """Stop protecting the last backup taken before a data loss, so that it can expire in one destination. Raises
+    """Allow the last backup taken before a data loss to expire in one destination, by removing its protection. Raises
     `SigningKeyInvalid` or a storage error.
 
-    In a repository, the acknowledgement `note` is also stored so that other hosts see it. `keys` are fallback signing
-    keys, used if the state directory does not contain one.
+    `note` is the acknowledgement of the loss. If the destination is a repository, the note is stored there so that
+    other hosts see it. `keys` are the signing keys to use if the state directory does not contain one.
     """
     if kept.is_plain:
         with opened_store(location, access) as store:

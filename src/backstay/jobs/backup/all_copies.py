@@ -77,8 +77,8 @@ class AllCopies:
         return list(self._accesses)
 
     def access_to(self, name: str) -> Access:
-        """Return the `Access` for a destination. It includes the backstay.toml entry unless the user specified a
-        location directly.
+        """Return the settings for accessing a destination. They include the destination's entry in backstay.toml,
+        unless the user specified a location directly.
         """
         return self._accesses[name]
 
@@ -162,14 +162,18 @@ class AllCopies:
         hold = Hold(os.urandom(8).hex(), SystemClock().now(), reason, until, ())
 
         def add(place: Place, copies: list[BackupCopy]) -> tuple[Hold, Sequence[Finding]]:
-            """Add the hold unless an identical one exists. This avoids duplicates when the command is rerun because one
-            destination was unreachable. The check is skipped if the user specified a destination.
+            """Add the hold to one destination, unless an identical hold already exists there.
+
+            The user may rerun the command because one destination was unreachable, and this must not create duplicates
+            in the others. If the user specified a destination, the hold is added without looking for an existing one.
             """
             existing = () if self._location else place.holds()
             wanted = (copies[0].id,), reason, until, None
             same = (one for one in existing if (one.points, one.reason, one.until, one.release) == wanted)
             stored = next(same, None) or place.add_hold(copies[0], hold)
-            return stored, place.protect_holds()  # Always apply the locks, because an earlier attempt may have failed.
+            # Apply the object locks even if the hold already existed, because an earlier attempt to apply them may
+            # have failed.
+            return stored, place.protect_holds()
 
         results = self.run_on([backup], add)
         holds = {name: stored for name, (stored, _) in results.items()}
@@ -244,8 +248,10 @@ class AllCopies:
         return results
 
     def work_in[Result](self, name: str, work: Callable[[Place], Result], *, accepts_remains: bool = False) -> Result:
-        """Open one destination and return the result of `work`, propagating any error. See `opened_repository` for
-        `accepts_remains`.
+        """Open one backup destination, call `work` on it and return the result. Errors are propagated.
+
+        If `accepts_remains` is true, a recovery kit can open a repository whose older files have been deleted (see
+        `opened_repository`).
         """
         with self._open_plain(name) if self.is_plain(name) else self._open_repository(name, accepts_remains) as place:
             return work(place)

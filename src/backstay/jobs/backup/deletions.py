@@ -56,8 +56,10 @@ def scan_for_deletions(watch: DeletionWatch, cluster: Cluster, state: Path, conn
 
 
 def note_deletions(cluster: Cluster, state: Path, connect: Connect) -> None:
-    """Check for deletions before a manual backup. This cannot wait, because after the new backup this host no longer
-    knows which etcd keys the previous one contained.
+    """Check for deletions before a manual backup.
+
+    This host remembers which etcd keys its last backup contained, and the new backup replaces that information. The
+    check therefore cannot be left until after the backup.
     """
     if not cluster.notice_deletions:
         return

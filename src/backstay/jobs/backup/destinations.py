@@ -59,7 +59,8 @@ _ACCEPTED = "a person has accepted this loss while the repository was away"
 class Wiring:
     """The settings shared by all backup destinations during one run.
 
-    If the state directory has no signing key, backups are signed with the key in `keys` that the repository trusts.
+    `keys` contains fallback signing keys. If the state directory has no signing key, backups are signed with whichever
+    of these the repository trusts.
     """
 
     access: Access
@@ -189,9 +190,11 @@ class Wiring:
         return memory.of(entry.name).points is not None
 
     def _counts_elsewhere(self, cluster: Cluster, promise: Promised, own: str, since: datetime) -> Iterator[KeyCount]:
-        """Yield the etcd key counts recorded in the other destinations that respond in time.
+        """Yield the etcd key counts that the cluster's other destinations have recorded. Destinations that do not
+        respond in time are skipped.
 
-        Without these counts, a gradual decrease may be reported as data loss.
+        These counts show whether the number of keys decreased gradually. Without them, a gradual decrease may be
+        reported as data loss.
         """
 
         def read(copy: ConfiguredCopy) -> list[KeyCount]:
@@ -207,14 +210,17 @@ class Wiring:
         accepted, settled = self._acceptances(cluster, entry.name) if losses else set(), set[Finding]()
         for finding, kept in losses.items():
             if is_accepted_elsewhere(kept, accepted, cluster.max_key_loss):
-                # On failure, keep the warning so that the operator or the next backup can resolve it.
+                # If the acknowledgement cannot be stored, keep the data loss warning so that the operator or the next
+                # backup can resolve it.
                 with suppress(errors.BackstayError):
                     give_up(kept, entry.location, self.access, _ACCEPTED, self.tools.clock.now(), keys=self.keys)
                     settled.add(finding)
         return [finding for finding in findings if finding not in settled]
 
     def _acceptances(self, cluster: Cluster, own: str) -> set[Acceptance]:
-        """Return the data loss acknowledgements stored on this host and in the other repositories that respond in time."""
+        """Return the records of data losses that an operator has acknowledged. They are read from this host and from
+        every other repository that responds in time.
+        """
 
         def read(copy: RepositoryCopy) -> list[Acceptance]:
             with copy.opened() as repository:
@@ -247,10 +253,10 @@ def opened_plain_destination(
 
 
 def plain_retention(cluster: Cluster, entry: RepositoryEntry) -> Retention:
-    """Return the retention for plain-file backups.
+    """Return the retention policy for plain-file backups.
 
-    Files are kept for the `keep` duration, unless the tier defines retention rules or counts and the destination does
-    not override `keep`.
+    If the cluster's tier defines retention rules or counts, they apply unless the destination sets its own `keep`. In
+    all other cases, files are kept for the `keep` duration.
     """
     if entry.keep is not None or cluster.tier.thinning is None:
         return Retention(entry.keeps(cluster.tier).length)

@@ -18,8 +18,8 @@ to notice an incorrect restore.
 
 
 def clean_host(access: Access, scratch: Path) -> None:
-    """Clean up leftover files, as part of every scheduled run. Directories other than `scratch` are included because a
-    killed manual command may have used them.
+    """Remove leftover files from this host, as part of every scheduled run. This also cleans directories other than the
+    run's own temporary directory (`scratch`), because a manual command may have been killed while using them.
     """
     restores = StateDirectory(access.state_directory).kube_restore
     for directory in dict.fromkeys((scratch, scratch_place(access.environment), restores)):

@@ -1,8 +1,9 @@
-"""Compares backups that were taken by other hosts or by an earlier installation on this host.
+"""Lets a new host check for data loss against the backups taken by other hosts or by an earlier installation on this
+host.
 
-A new host has no record of previous backups, so it could not detect a history break, and the previous host's last
-backup would be retained forever. These backups are read during `admit`, because the recovery kit is only available
-then.
+A new host has no record of previous backups. Without this comparison, it could not detect that etcd has lost data, and
+the previous host's last backup would be retained forever. The earlier backups are read during `admit`, because that is
+the only time at which the recovery kit is available.
 """
 
 import os
@@ -39,8 +40,11 @@ from backstay.telemetry import Progress, Reporter, SilentReporter
 def inherit_backups(
     location: str, access: Access, kit: KitFile, clock: Clock, reporter: Reporter, progress: Progress
 ) -> tuple[str, ...]:
-    """Add the repository's newest backup to this host's local state. Then allow earlier backups to expire if no history
-    break follows them, and return their IDs.
+    """Let a newly admitted host take over the repository's existing backups.
+
+    The newest backup is added to this host's local state, so that the host's first backup can be compared with it.
+    Earlier backups are then allowed to expire, unless a history break (evidence of data loss) follows them. Return the
+    IDs of the backups that may now expire.
 
     A failure only produces a warning, because the host has already been admitted.
     """
@@ -64,11 +68,11 @@ def inherit_backups(
 
 
 def _remember_newest(repository: Repository, access: Access, progress: Progress) -> None:
-    """Add each cluster's newest backup to this host's local state, unless the host has already recorded a backup of
-    that cluster.
+    """Record each cluster's newest backup in this host's local state. Clusters for which the host has already recorded
+    a backup are skipped.
 
-    If backstay.toml lists clusters for this repository, only those are considered. If it lists none and this host does
-    not run etcd, the repository must contain only one cluster.
+    If backstay.toml lists clusters for this repository, only those clusters are considered. If no cluster is listed and
+    this host does not run etcd, nothing is recorded unless the repository contains only one cluster.
     """
     named = access.named
     clusters = named.configuration.clusters_of(named.entry.name) if named is not None else ()
@@ -99,11 +103,12 @@ def _remember_newest(repository: Repository, access: Access, progress: Progress)
 def release_continued(
     repository: Repository, access: Access, key: SigningKey, clock: Clock, progress: Progress
 ) -> tuple[str, ...]:
-    """Release the backups that were never checked for a history break, so that they can expire, and return their IDs.
+    """Check older backups that were never compared with a later one, and allow them to expire if no data was lost after
+    them. Return the IDs of the backups that may now expire.
 
-    Each one is compared with the cluster's next backup and its newest backup, and is released if either comparison
-    finds no break. Backups that are unreadable or already held because of a history break are left unchanged. Storage
-    errors are propagated.
+    Each backup is compared with the cluster's next backup and with its newest backup. It may expire if either
+    comparison finds no sign of data loss (a history break). Backups that are unreadable or already on hold because of a
+    history break are left unchanged. Storage errors are propagated.
     """
     catalogue = read_catalogue(repository).require_intact()
     held = {point for hold in open_breaks(repository) for point in hold.points}

@@ -41,7 +41,7 @@ lazy from backstay.resolve.buckets import local_snapshot
 lazy from backstay.resolve.login import configured_connection
 
 _NEW_STATE = 3
-"""A host's local state is considered new until the host has taken more than this many backups."""
+"""The maximum number of backups that a host can have taken while its local state still counts as new."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -169,15 +169,16 @@ class ManualBackup:
             )
 
     def gaps(self, repository: Repository) -> tuple[Finding, ...]:
-        """Return findings for backups that have not been checked for a history break.
+        """Return findings for backups that were never compared with a later backup to check for data loss.
 
-        This requires reading all manifests, so it is only done for a host's first few backups. After that, `status`
-        reports them.
+        Finding them requires reading all manifests, so it is done only during a host's first few backups. After that,
+        `backstay status` reports them.
         """
         cluster, name = self.settings.cluster, name_of(repository, self._access)
         remembered = state_of(self._access, repository).last_backups(cluster).read()
         if not remembered or remembered[-1].number <= _NEW_STATE:
-            with suppress(errors.BackstayError):  # The backup has succeeded, and `status` will report this error.
+            # Ignore errors, because the backup itself has succeeded and `status` will report them.
+            with suppress(errors.BackstayError):
                 return gap_findings(
                     repository, read_catalogue(repository), name, cluster, remembered, self.settings.max_key_loss
                 )
@@ -209,9 +210,10 @@ def _find_configured(request: BackupRequest, access: Access) -> tuple[Cluster, R
 
 
 def _why_foreign(request: BackupRequest, cluster: Cluster, entry: RepositoryEntry) -> str:
-    """Return the reason why this host's private keys must not be included in the backup, or "" if they may be.
+    """Return the reason why this host's private keys must be left out of the backup, or "" if they can be included.
 
-    The keys must not be stored with another cluster's data or in a repository that may have different recipients.
+    The keys must not be stored with another cluster's data. They must also stay out of repositories that are not
+    configured for this cluster, because other people may be able to decrypt those.
     """
     named = request.connection
     is_listed = all(share_an_endpoint([endpoint], cluster.endpoints) for endpoint in named.endpoints or ())

@@ -56,7 +56,9 @@ def silenced_repositories(cluster: Cluster, access: Access) -> list[RepositoryCo
 def set_silence(
     configuration: Configuration, cluster: Cluster, silence: Silence, access: Access, reporter: Reporter
 ) -> SilenceResult:
-    """Store `silence` in every repository that accepts it. If all repositories fail, raise the first error."""
+    """Store the alert silence in each of the cluster's repositories. The call succeeds if at least one repository
+    stores it, and otherwise raises the first error.
+    """
     jobs = {copy.name: partial(_put, copy, silence) for copy in silenced_repositories(cluster, access)}
     answers = ThreadedWorkers().work(jobs, _SECONDS)
     stored = {name: answer for name, answer in answers.items() if isinstance(answer, _Stored)}
@@ -82,8 +84,8 @@ def _put(copy: RepositoryCopy, silence: Silence) -> _Stored:
 
 
 def _publish(configuration: Configuration, cluster: str, silence: Silence, access: Access, reporter: Reporter) -> bool:
-    """Add the silence to the metrics published by the last scheduled run, because the host may be shut down before the
-    next run.
+    """Add the alert silence to the metrics that the last scheduled run published. This cannot be left to the next run,
+    because the host may be shut down before then.
     """
     samples = silence_samples(cluster, silence)
 

@@ -26,7 +26,9 @@ lazy from backstay.runtime.workers import ThreadedWorkers
 
 Connect = Callable[[], ConnectionOptions]
 ALLOWED_BY_OPTION = "--allow-unsaved was specified"
-"""The `override` reason that commands pass to `save_before_compaction` when `--allow-unsaved` is set."""
+"""The reason given for compacting even though changes have not been saved. Commands pass it to `save_before_compaction`
+as `override` when `--allow-unsaved` is set.
+"""
 
 
 def save_recent_changes(cluster: Cluster, access: Access, connect: Connect) -> Mapping[str, ArchiveReport]:
@@ -49,11 +51,11 @@ def save_before_compaction(
     *,
     override: str = "",
 ) -> None:
-    """Save etcd's revision history if change archiving is enabled in backstay.toml. backstay calls this before every
-    compaction.
+    """Archive etcd's latest changes before a compaction removes them from its revision history. backstay calls this
+    before every compaction, but it has an effect only if change archiving is enabled in backstay.toml.
 
-    Raises `CompactionRefused` if no repository contains the changes up to `revision`. If etcd is running out of space
-    or the caller gives a reason in `override`, a warning is reported instead.
+    Raises `CompactionRefused` if no repository contains the changes up to `revision`. The error becomes a warning if
+    etcd is running out of space or the caller gives a reason in `override`.
     """
     access = Access.from_arguments((), environment)
     configuration = access.find_configuration()
@@ -107,14 +109,16 @@ def _archived_clusters(configuration: Configuration, options: ConnectionOptions)
 def _save_history(
     cluster: Cluster, access: Access, options: ConnectionOptions, reporter: Reporter
 ) -> tuple[Mapping[str, str], bool]:
-    """Save the revision history. Return the reason for each repository that is still missing changes, and whether at
-    least one repository is up to date.
+    """Save etcd's revision history to the repositories. Return two values: the repositories that are still missing
+    changes, with the reason for each, and whether at least one repository is up to date.
     """
 
     @cache
     def connect() -> ConnectionOptions:
-        """Return connection options for an endpoint listed in backstay.toml. The user's endpoint is not used otherwise,
-        because it could belong to a different etcd that advertises the same address and has the same ID.
+        """Return connection options for the etcd that is configured in backstay.toml.
+
+        The user's options are used only if they share an endpoint with the configuration. Any other endpoint could
+        belong to a different etcd, even if that etcd advertises the same address and has the same ID.
         """
         if share_an_endpoint(map(str, options.endpoints), cluster.endpoints):
             return options

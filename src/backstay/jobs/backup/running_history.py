@@ -17,7 +17,7 @@ _log = logging.getLogger(__name__)
 
 
 def has_other_history(state_directory: Path, cluster: str, connect: Callable[[], ConnectionOptions]) -> bool:
-    """Check whether etcd's revision and Raft index show that its history has diverged from the last backup. Return
+    """Check whether etcd's history has diverged from the last backup, judging by its revision and Raft index. Return
     False if etcd is unreachable.
     """
     newest = [backups[-1] for backups in all_last_backups(state_directory) if backups[-1].cluster == cluster]

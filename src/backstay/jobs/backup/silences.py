@@ -65,7 +65,8 @@ def _read(
         return _Reading()
     sha256 = hashlib.sha256(data).hexdigest()
     last = known.get(name, _Reading())
-    # An active silence is verified every time, because the host that signed it may have been revoked.
+    # Do not use the cached result for an active silence. Its signature must be checked again, because the key of the
+    # host that signed it may have been revoked.
     if last.sha256 == sha256 and (last.silence is None or last.silence.until <= now):
         return last
     with opened_repository(

@@ -56,8 +56,10 @@ def plan_alert_files(settings: Iterable[str], directory: Path) -> AlertFiles:
 
 
 def with_known_values(settings: Iterable[str], values: Mapping[str, str]) -> list[str]:
-    """Replace file references in `settings` with the alert receivers in `values`, which is keyed by path. A reference
-    is kept if `values` has no entry for it or the file already contains that receiver.
+    """Replace each alert setting that refers to a file with the receiver that the file should contain. `values` maps
+    file paths to these receivers.
+
+    The reference is left unchanged if its path is not in `values` or the file already contains the right receiver.
     """
     result = []
     for setting in settings:

@@ -28,7 +28,9 @@ _PROVIDERS = {"aws-kms": "s3"}
 
 
 class Storage(NamedTuple):
-    """One of the cluster's repositories. `is_locked_out` is true if the host has never used this location and cannot open it."""
+    """One of the cluster's repositories. `is_locked_out` is true if the repository's location is new to this host and
+    the host cannot open it.
+    """
 
     name: str
     scheme: str
@@ -130,7 +132,9 @@ def conflict_error(conflicts: Sequence[str], storages: Sequence[Storage], file: 
 
 
 def _with_settings(saved: dict[str, str], general: Mapping[str, str], conflicts: Sequence[str]) -> CredentialPlan:
-    """Add the remaining generic environment variables that may be saved, and report the others as conflicting or ignored."""
+    """Add the remaining environment variables that are not specific to a repository, if they may be saved. Report the
+    others as conflicting or ignored.
+    """
     variables = saved | additions(saved, general)
     differing = [name for name, text in general.items() if variables.get(name, text) != text]
     ignored = [name for name in general if name not in variables and name not in TEMPORARY]
@@ -147,7 +151,9 @@ def _without_dropped(request: CredentialRequest) -> dict[str, str]:
 
 
 def _with_own(variables: Mapping[str, str], storage: Storage, own: Mapping[str, str]) -> dict[str, str]:
-    """Add the repository-specific environment variables in `own`. A new credential replaces all parts of the old one."""
+    """Return `variables` with the environment variables for one repository (`own`) added. If the added variables
+    include a credential, all variables of the repository's old credential are removed first.
+    """
     if has_login(storage.scheme, own):
         old = [own_variable(name, storage.name) for name in _login_names(storage.scheme)]
         variables = _without(variables, [name for name in old if variables.get(name)])
@@ -157,7 +163,9 @@ def _with_own(variables: Mapping[str, str], storage: Storage, own: Mapping[str, 
 def _with_locked_out(
     variables: dict[str, str], scheme: str, offered: Mapping[str, str], request: CredentialRequest
 ) -> dict[str, str]:
-    """Assign the generic credential `offered` only to the repositories that cannot be opened with the saved credential."""
+    """Assign the new credential `offered` only to the repositories that the saved credential cannot open. `offered` is
+    a generic credential, meaning that the user did not supply it for a particular repository.
+    """
     storages = [storage for storage in request.storages if storage.scheme == scheme]
     locked_out = [
         storage
@@ -185,8 +193,11 @@ def _is_irrelevant(
     given: Mapping[str, str],
     request: CredentialRequest,
 ) -> bool:
-    """Check whether a generic credential is redundant. This is the case if it is already saved for one of the
-    repositories, or if every repository was given its own credential and no key management service needs it.
+    """Check whether a generic credential (one that is not tied to a repository) is redundant. This is the case if
+    either of the following is true:
+
+    * The same credential is already saved for one of the repositories.
+    * Every repository was given its own credential, and no key management service needs the generic one.
     """
     names = [storage.name for storage in request.storages if storage.scheme == scheme]
     has_own = [has_login(scheme, own_variables(given, name)) for name in names]

@@ -1,8 +1,9 @@
-"""The keys that `deploy` uses on the administrator's machine to admit hosts and create repositories.
+"""The keys that `deploy` uses on the administrator's machine to create repositories and authorise hosts to write to
+them.
 
-A new repository inherits its recipients from the repositories signed by the same recovery kit. The recipients are read
-from the current trust documents, because a list in the kit or on this machine could contain a key that has since been
-removed.
+A new repository is encrypted to the same public keys (recipients) as the existing repositories that were signed with
+the same recovery kit. These keys are read from the repositories' current trust documents, which list the authorised
+keys. A list in the kit or on this machine is not used, because it could contain a key that has since been removed.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -28,7 +29,9 @@ _FEW_RETRIES = RetryPolicy(attempts=2, total_seconds=10)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FleetKeys:
-    """The available recovery kits. Only `founder`, the first kit specified by the user, is used to create repositories."""
+    """The recovery kits that are available to a deployment. New repositories are always created with the first kit that
+    the user specified, which is stored in `founder`.
+    """
 
     kits: Sequence[RecoveryKit] = field(repr=False)
     founder: RecoveryKit | None = field(default=None, repr=False)
@@ -39,7 +42,9 @@ class FleetKeys:
     access: Access | None = None
 
     def kit_for(self, name: str, roots: Sequence[str]) -> RecoveryKit:
-        """Return the kit that can admit a host to the repository `name`. Raises `SigningKeyInvalid`."""
+        """Return the recovery kit that is needed to give a host access to the repository `name`. Raises
+        `SigningKeyInvalid` if none of the kits has one of the repository's root keys.
+        """
         for kit in self.kits:
             if kit.root.public in roots:
                 return kit
@@ -66,10 +71,11 @@ class FleetKeys:
     def readers(
         self, kit: RecoveryKit, documents: Iterable[Mapping[str, bytes]], places: Mapping[str, str]
     ) -> tuple[TrustedRecipient, ...]:
-        """Return the recipients for a new repository of a cluster. Raises `RecipientsTooFew`.
+        """Return the recipients (public keys) to which a cluster's new repository will be encrypted. Raises
+        `RecipientsTooFew`.
 
-        `documents` come from the cluster's existing repositories, and `places` contains the locations of all its
-        repositories.
+        `documents` contains the signed documents of the cluster's existing repositories, from which recipients can be
+        inherited. `places` contains the locations of all of the cluster's repositories.
         """
         readers = tuple(self.recipients)
         if not readers:
@@ -97,8 +103,8 @@ class FleetKeys:
     def _read_model(
         self, location: str, kit: RecoveryKit, places: Mapping[str, str]
     ) -> list[Sequence[TrustedRecipient]]:
-        """Read a repository's recipients from this machine, using the credentials of a configured repository in the
-        same bucket.
+        """Open the repository at `location` from this machine and read its recipients (the public keys that backups are
+        encrypted to). The storage credentials are taken from a configured repository in the same bucket.
         """
         if self.access is None:
             return []
@@ -110,8 +116,10 @@ class FleetKeys:
 
 
 def _recipients_if_signed(repository: Repository, kit: RecoveryKit) -> list[Sequence[TrustedRecipient]]:
-    """Return the repository's recipients only if `kit` has signed it, because anyone who controls the storage could
-    plant a repository signed by another kit.
+    """Return the repository's recipients (the public keys that backups are encrypted to), but only if the recovery kit
+    `kit` has signed the repository.
+
+    The check is needed because anyone who controls the storage could plant a repository signed by another kit.
     """
     is_model = repository.is_sealed and kit.root.public in repository.roots and repository.is_signed_by(kit.root.public)
     return [repository.trust.recipients] if is_model else []

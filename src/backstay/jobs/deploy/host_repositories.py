@@ -170,8 +170,8 @@ class HostRepositories:
             keep_room(store)
 
     def create_key(self, name: str) -> tuple[str, Mapping[str, bytes]]:
-        """Generate the signing key that this host will use once it is admitted. Return the public key and the
-        repository's documents.
+        """Generate the signing key that this host will use once it is granted write access. Return the public key,
+        together with the repository's descriptor and trust documents.
         """
         with self._opened(name) as (repository, state):
             key = SigningKey(os.urandom(SEED_SIZE))
@@ -197,10 +197,12 @@ class HostRepositories:
                 put_break_hold(repository, points[-1:], BreakKind.NEW_HOSTS, key, now=now, entropy=os.urandom)
 
     def leave_forwarding(self, name: str, former_access: Access, now: datetime) -> None:
-        """Write a forwarding note at the old location of `name` if this host is switching to a copy of that repository.
+        """Record a repository's new location in a note at its old location. This applies if this host is switching to a
+        copy of the repository `name`.
 
-        This is done here because `copy --switch` cannot sign the note on a machine that has not been admitted. Failures
-        are reported but not raised, because the old storage may no longer exist.
+        The note must be signed, and `copy --switch` cannot sign it on a machine that has not been granted write access
+        to the repository, so it is written here. Failures are reported but not raised, because the old storage may no
+        longer exist.
         """
         if not self._has_moved(name):
             return
@@ -242,7 +244,8 @@ class HostRepositories:
 
     def _facts_of_existing(self, name: str) -> RepositoryFacts:
         location = self._cluster.places[name]
-        # The new location may be missing this host's latest backups, which must not be treated as a rollback.
+        # If the repository has moved, the new location may be missing this host's latest backups. Do not mistake that
+        # for a rollback of the repository.
         if self._has_moved(name):
             with self._store(name) as store:
                 repository = open_repository(store, ())
@@ -268,10 +271,11 @@ class HostRepositories:
         )
 
     def _forwarding(self, name: str, repository: Repository) -> str:
-        """Describe the repository's forwarding note, or return "" if none applies.
+        """Describe the note that `copy --switch` leaves at a repository's old location, or return "" if no such note
+        applies.
 
-        Anyone with write access can forge a note, so an unverified note is ignored unless this host is about to switch
-        to this location.
+        Anyone with write access can forge a note, so an unverified note is normally ignored. It is still reported if
+        this host is about to switch to this location.
         """
         note = read_forwarding(repository)
         if note is None or (note.time is None and not self._has_moved(name)):

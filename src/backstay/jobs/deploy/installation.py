@@ -59,10 +59,11 @@ class InPlace:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Setup:
-    """The data that `deploy` installs on each host. `configuration` is the text of backstay.toml.
+    """The configuration and credentials that `deploy` installs on each host.
 
-    `variables` and `fallback` contain the credentials (see `CredentialRequest`). `receivers` contains the contents of
-    the files that `alert` refers to, keyed by path.
+    * `configuration` is the text of backstay.toml.
+    * `variables` and `fallback` contain the credentials as environment variables (see `CredentialRequest`).
+    * `receivers` contains the contents of the files that the `alert` setting refers to, keyed by path.
     """
 
     configuration: str = field(repr=False)
@@ -75,8 +76,8 @@ class Setup:
     in_place: InPlace | None = None
 
     def parsed(self, text: str = "") -> tuple[Configuration, Cluster]:
-        """Parse the configuration and return it with the selected cluster. If given, the host-specific `text` is parsed
-        instead.
+        """Parse the configuration and return it with the selected cluster. Pass `text` to parse a host-specific
+        configuration instead.
         """
         configuration = read((text or self.configuration).encode()).require(SYSTEM_CONFIGURATION.name)
         return configuration, named_cluster(configuration, self.cluster, SYSTEM_CONFIGURATION)
@@ -94,11 +95,12 @@ class Setup:
 
 
 class Installation:
-    """A `Setup` applied to this host. `text` is the content that the host's backstay.toml will have."""
+    """The installation of a deployment on this host. `text` is the content that the host's backstay.toml will have afterwards."""
 
     def __init__(self, setup: Setup, environment: Mapping[str, str], reporter: Reporter) -> None:
         self._setup = setup
-        # The systemd units do not inherit the shell's storage variables.
+        # Ignore the storage-related environment variables of this shell, because the systemd units will not inherit
+        # them.
         self._environment = without_storage_variables(environment)
         self._reporter = reporter
         in_place = setup.in_place
@@ -145,7 +147,7 @@ class Installation:
 
     @cached_property
     def access(self) -> Access:
-        """The `Access` that the systemd units will have with the planned credentials."""
+        """The repository access settings that the systemd units will have once the planned credentials are installed."""
         return self._access(self.credentials.variables)
 
     @cached_property
@@ -257,8 +259,8 @@ class Installation:
 
     @cached_property
     def _remembered(self) -> dict[str, str]:
-        """The previous repository locations. The installed backstay.toml is also used as a source, because earlier
-        releases did not record them elsewhere.
+        """The previous repository locations. Earlier releases recorded them only in the installed backstay.toml, so
+        that file is read too.
         """
         is_copied = self._is_deployed and self._setup.in_place is None
         installed = self._installed.clusters.get(self.cluster.name) if is_copied and self._installed else None
@@ -303,7 +305,8 @@ class Installation:
         if installed.keys() - new.clusters.keys():
             return None
         own = {name: own_connection(each, installed.get(name), self.root) for name, each in new.clusters.items()}
-        with suppress(ValueError):  # If the text cannot be edited, the missing files are reported below.
+        # A failed edit can be ignored, because the check below reports any files that are missing as a result.
+        with suppress(ValueError):
             text = with_values(text, own)
         missing = missing_files(self._setup.parsed(text)[1])
         if missing and not installed:

@@ -1,4 +1,6 @@
-"""Decides which repositories `deploy` creates, who can read them, and which hosts it admits. All functions are pure."""
+"""Decides which repositories `deploy` creates, who can read them, and which hosts it authorises to write to them. All
+functions are pure.
+"""
 
 import re
 from collections.abc import Mapping, Sequence
@@ -30,7 +32,9 @@ class RepositoryFacts:
     loss_advice: str = ""
     """Instructions for rebuilding the repository, set if it is missing although the host has stored backups in it."""
     forwarding: str = ""
-    """A description of the forwarding note that marks this location as obsolete, or "" if there is none."""
+    """A description of the note that was left at this location when the repository was moved elsewhere, or "" if there
+    is no such note.
+    """
     roots: tuple[str, ...] = ()
     is_admitted: bool = False
     has_revoked_key: bool = False
@@ -114,11 +118,12 @@ def _lost(name: str, host: str, facts: RepositoryFacts) -> errors.BackstayError:
 
 
 def needs_admission(name: str, host: str, label: str, facts: RepositoryFacts, *, is_recovered: bool = False) -> bool:
-    """Check whether `host` needs to be admitted to the repository `name`. Raises `HostRefused` if the host has been
-    revoked.
+    """Check whether `host` still needs to be granted write access to the repository `name`. Raises `HostRefused` if the
+    host's access has been revoked.
 
-    A host without a signing key is identified by its `label`, because an attacker could delete the revoked key. During
-    a recovery, a new machine is admitted even if it has the name of a revoked host.
+    An attacker could delete a revoked signing key to make the host look new. A host without a signing key is therefore
+    looked up by its name, `label`. The exception is a recovery, in which a new machine is granted access even if it has
+    the name of a revoked host.
     """
     if facts.is_admitted or facts.presence is Presence.UNREACHABLE:
         return False
@@ -137,10 +142,11 @@ def needs_admission(name: str, host: str, label: str, facts: RepositoryFacts, *,
 
 
 def _is_revoked(label: str, writers: Sequence[tuple[str, bool]]) -> bool:
-    """Check whether the newest writer with this label, or its newest possible successor, has been revoked.
+    """Check whether write access has been revoked for the host with this label, or for its latest possible replacement.
+    If several hosts have had the label, only the newest counts.
 
-    A replacement host gets its predecessor's label with a numeric suffix. However, `cp-2` may also be unrelated to
-    `cp`, so an active writer with a suffixed label does not cancel a revocation.
+    A replacement host gets its predecessor's label with a numeric suffix, such as `cp-2` for `cp`. However, `cp-2`
+    could also be an unrelated host, so a revoked `cp` still counts as revoked while `cp-2` is active.
     """
     exact = [is_revoked for name, is_revoked in writers if name == label]
     if not exact:
@@ -151,7 +157,8 @@ def _is_revoked(label: str, writers: Sequence[tuple[str, bool]]) -> bool:
 
 
 def common_recipients(models: Sequence[Sequence[TrustedRecipient]]) -> tuple[TrustedRecipient, ...]:
-    """Return the recipients that appear in every list in `models`, excluding recovery kits.
+    """Return the public keys that can decrypt all of the existing repositories, excluding the keys of recovery kits.
+    `models` contains one list of recipients per repository.
 
     A key that can decrypt only some of a fleet's repositories should not get access to a new repository.
     """

@@ -46,8 +46,9 @@ def sign_admission(
 
 
 def recipients_with_kit(readers: Sequence[TrustedRecipient], kit: RecoveryKit) -> tuple[TrustedRecipient, ...]:
-    """Return the recipients for a new repository. If the kit does not contain a decryption key, `readers` is expected
-    to include an offline key.
+    """Return the recipients (public keys) for a new repository: `readers`, plus the recovery kit's key. If the kit does
+    not contain a decryption key, only `readers` is returned, and it is expected to include a key that is stored
+    offline.
     """
     if not kit.identities:
         return tuple(readers)

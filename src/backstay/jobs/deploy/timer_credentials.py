@@ -23,8 +23,8 @@ from backstay.telemetry import Reporter
 
 
 def access_to_new_location(access: Access, configuration: Configuration, cluster: Cluster, name: str) -> Access:
-    """Return the `Access` for a command that adds the repository `name` to backstay.toml. `configuration` is the
-    updated configuration.
+    """Return the repository access settings for a command that adds the repository `name` to backstay.toml.
+    `configuration` must already include the new repository.
     """
     access = access.of(configuration)
     saved = replace(access, environment={}, recovered_root=access.root).unit_environment(cluster.name)
@@ -33,11 +33,11 @@ def access_to_new_location(access: Access, configuration: Configuration, cluster
 
 
 class TimerCredentials:
-    """The credentials that this command was given and that scheduled backups of `cluster` also need. `configuration` is
-    the new content of the file `config`.
+    """The credentials that were passed to this command and that the scheduled backups of `cluster` also need. `config`
+    is the path of the configuration file, and `configuration` is its new content.
 
-    A machine that does not take backups yet may be an operator's laptop, so the credentials are saved there only if
-    `sets_up` is true.
+    A machine that does not take backups yet may be an operator's laptop. On such a machine, the credentials are saved
+    only if `sets_up` is true.
     """
 
     def __init__(
@@ -58,12 +58,16 @@ class TimerCredentials:
 
     @property
     def unsaved(self) -> tuple[str, ...]:
-        """The environment variables that this command cannot save, and that the next command must therefore pass through sudo."""
+        """The environment variables that this command cannot save. The next command still needs them, so it must pass
+        them through sudo.
+        """
         return () if self._may_save else tuple(self._given)
 
     def conflict(self) -> errors.BackstayError | None:
-        """Return an error if merging this shell's credentials with the saved ones would make a repository inaccessible,
-        although one of the two sets works on its own.
+        """Return an error if saving this shell's credentials would lock scheduled backups out of a repository.
+
+        The shell's credentials are merged with those already saved. It is an error if the merged set cannot access a
+        repository that one of the two sets can access on its own.
         """
         if not self._may_save:
             return None

@@ -1,8 +1,11 @@
-"""Saves environment variables from the user's shell for the systemd units, in /etc/backstay/backstay-CLUSTER.env.
+"""Saves environment variables from the user's shell to /etc/backstay/backstay-CLUSTER.env for the systemd units.
 
-`config init` and `config add` only add credentials that are missing from the file, because the shell may contain an
-operator's personal key. `credential_changes` decides what `deploy` saves. Operators create a repository with their own
-key and then deploy with the host's key, so an unedited file written by `config init` is treated as not yet deployed.
+`config init` and `config add` never overwrite credentials in the file, because the shell may contain an operator's
+personal key. They only add missing ones.
+
+For `deploy`, the function `credential_changes` decides what is saved. Operators create a repository with their own key
+and then deploy with the host's key. A file that `config init` wrote and nobody has edited is therefore treated as not
+yet deployed.
 """
 
 import hashlib
@@ -58,7 +61,7 @@ class VariablesFile:
         return saved | additions(saved, given) if file_status.exists(self.path) else dict(given)
 
     def extend(self, given: Mapping[str, str], reporter: Reporter) -> None:
-        """Add the environment variables used by `config init` or `config add` to the file."""
+        """Add the environment variables that `config init` or `config add` used to the environment file of the systemd units."""
         is_initial = not file_status.exists(self.path) or self.is_initial
         self._write(self.after_extending(given), reporter)
         if is_initial and file_status.exists(self.path):
@@ -115,11 +118,11 @@ class VariablesFile:
 
 
 def additions(saved: Mapping[str, str], given: Mapping[str, str]) -> dict[str, str]:
-    """Return the environment variables in `given` that may be added to a file that contains `saved`. This is a pure
-    function.
+    """Decide which of the environment variables in `given` may be added to a credentials file. `saved` contains the
+    variables that are already in the file. This is a pure function.
 
-    A region, endpoint, token or proxy is only saved together with the credentials that it belongs to.
-    Repository-specific variables always replace the saved values, because nobody sets them by accident.
+    A region, endpoint, token or proxy is only saved together with the credentials that it belongs to. A variable for
+    one specific repository always replaces the saved value, because nobody sets such a variable by accident.
     """
     wanted = set(_LOGINS)
     for scheme, credentials in CREDENTIALS.items():

@@ -104,8 +104,8 @@ def _configured(sources: Sources, host: Host, data_dir: Path | None) -> tuple[Ac
     urls = (*etcd.client_urls, etcd.lasting_url) if etcd is not None else ()
     is_only = len(configuration.clusters) == 1
     clusters = possible_clusters(configuration, urls, host, access) if is_only else clusters_at(configuration, urls)
-    # Taking a backup does not require a private key, and the user's key may have come from a pipe that cannot be read
-    # again.
+    # Drop the private key, because taking a backup does not require it. The user may also have supplied it through a
+    # pipe that cannot be read a second time.
     return replace(access.of(configuration), identity_files=(), passphrase=""), clusters
 
 

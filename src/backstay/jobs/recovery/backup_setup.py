@@ -72,11 +72,13 @@ def has_all_keys(cluster: Cluster, access: Access) -> bool:
 
 
 def setup_commands(cluster: Cluster, access: Access, *, as_service: bool = True) -> list[Command]:
-    """Return the commands that set up backups on this host: `admit` for existing repositories, then `init` for each
-    repository that was lost with the old machine, and finally `deploy systemd` if `as_service` is true.
+    """Return the commands that set up backups on this host, in this order:
+    * `admit` for the repositories that still exist
+    * `init` for each repository that was lost with the old machine
+    * `deploy systemd`, if `as_service` is true
 
-    The commands use recovery kits found next to the identity files in `access`. `init` rejects a location that is not
-    empty.
+    The commands use recovery kits found next to the private key files in `access`. `init` rejects a location that is
+    not empty.
     """
     schemes = {entry.location.partition("://")[0] for entry in cluster.repositories}
     variables = sorted(name for scheme in schemes for name in storage_variables(scheme, access.environment))
@@ -88,7 +90,8 @@ def setup_commands(cluster: Cluster, access: Access, *, as_service: bool = True)
     commands = _admissions(kits, are_all=is_only_cluster and not lost)
     keys = SYSTEM_CONFIGURATION.parent if as_service else Path()
     for name in lost:
-        has_model = bool(commands)  # `init` reuses the keys of a repository that this host already writes to.
+        # If an earlier command gives this host write access to a repository, `init` reuses that repository's keys.
+        has_model = bool(commands)
         identity = options("--new-identity", [] if has_model else [keys / "operator.key"])
         same_kit = options("--root-key", [kit for kit in kits.values() if file_status.is_file(kit)][:1])
         kit = keys / kit_file_name(name)
@@ -100,8 +103,9 @@ def setup_commands(cluster: Cluster, access: Access, *, as_service: bool = True)
 
 
 def _admissions(kits: Mapping[str, Path], *, are_all: bool) -> list[Command]:
-    """Return the `admit` commands for the repositories in `kits`. If `are_all` is true, a single command covers all
-    repositories in backstay.toml.
+    """Return the `backstay admit` commands that authorise this host to write to the repositories. `kits` maps each
+    repository to its recovery kit. If these are all the repositories in backstay.toml (`are_all`), a single command
+    covers them.
     """
     if are_all and len(kits) > 1:
         return [suggest(OWN, "backstay admit{}", options("--root-key", list(dict.fromkeys(kits.values()))))]

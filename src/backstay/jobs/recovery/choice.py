@@ -88,7 +88,7 @@ _INCOMPLETE = (
 @dataclass(frozen=True, slots=True)
 class SourceRequest:
     """The recovery source requested by the user. `text` is the value of `--from`, or "" to select the best source.
-    `sources` contains `--at` and the keys.
+    `sources` contains the options for opening the source, including `--at` and the decryption keys.
     """
 
     text: str
@@ -99,14 +99,16 @@ class SourceRequest:
     command_for: CommandFor = command_on_this_host
     elsewhere: OtherHostSources = NO_OTHER_HOSTS
     defers: bool = False
-    """Whether reading the chosen backup may be deferred, in which case the choice is an `UnreadBackup`."""
+    """Whether the chosen backup may be left unread until later. If it is left unread, it is represented by an `UnreadBackup`."""
     keeps_served_data: bool = False
-    """Whether to keep the local member's data exactly as etcd was serving it. See `Candidate.keeps_database`."""
+    """Whether to keep the local member's data exactly as etcd was serving it, even if its WAL or a backup contradicts
+    it. See `Candidate.keeps_database`.
+    """
     api_servers: Mapping[str, HostKeys] = field(default_factory=dict)
-    """The API server encryption keys of other hosts, by host name.
+    """The encryption keys of the API servers on other hosts, by host name.
 
-    When `recover --hosts` previews a recovery, this contains every host that is not new, because that command installs
-    any missing keys itself. For a join, it contains the hosts that are already running.
+    For a join, this covers the hosts that are already running. When `recover --hosts` previews a recovery, it covers
+    all hosts except new ones, because that command installs any missing keys itself.
     """
 
 
@@ -197,9 +199,9 @@ class SourceChooser(Closing):
         return api_servers
 
     def _stage_for(self, choice: SourceChoice, staged: FilesOfNewHost) -> FilesOfNewHost | None:
-        """Stage the control-plane files again, this time from the chosen backup, if the cluster has been reinstalled
-        since that backup. In that case the `staged` files, which come from the newest backup, belong to the wrong
-        installation.
+        """Prepare the control-plane files from the chosen backup if the cluster has been reinstalled since that backup
+        was taken. The files that were prepared earlier (`staged`) come from the newest backup, so in that case they
+        belong to the wrong installation.
         """
         companions = caught(choice.companions)
         if isinstance(companions, errors.BackstayError) or choice.local.files is not None:
@@ -224,7 +226,8 @@ class SourceChooser(Closing):
         lockout = options.lockout
         if not choice.local.reads_log_of(comparison.member.files):
             members = [member for member in choice.facts.members if name_of(member) not in options.gone]
-            # With `--hosts`, the preview already rejects a plan that omits a member.
+            # The preview for `--hosts` rejects any plan that omits a member, so there is no need to look for absent
+            # members in that case.
             others = {name_of(member) for member in (*members, *comparison.member.members) if member.name}
             absent = [] if options.is_stopped_first else sorted(others.difference(options.gone, [name]))
             lockout = find_lockout(
@@ -240,10 +243,10 @@ class SourceChooser(Closing):
     def _plan_keys(
         self, api_servers: Mapping[str, HostKeys], reading: Reading, choice: SourceChoice
     ) -> dict[str, KeyPlan]:
-        """Determine the encryption keys that each API server needs to decrypt the source.
+        """Determine the encryption keys that each API server needs to decrypt the data in the recovery source.
 
-        If `api_servers` is empty and the source is older data, return a notice that lists the keys it is encrypted
-        with.
+        If `api_servers` is empty, there is no configuration to check. In that case, if the source is older data, return
+        a notice that lists the keys with which it is encrypted.
         """
         if reading.unread is not None or not (
             api_servers or (choice.why_incomplete and choice.facts.kubernetes_prefix)
@@ -304,7 +307,9 @@ class SourceChooser(Closing):
         return self._gather(found, local_member(facts.etcd, found, files), facts.etcd, _beside(facts))
 
     def for_distribution(self, options: RecoverOptions) -> RecoverOptions:
-        """Return `options` updated with a snapshot file or data directory from which to prepare the distribution's own restore."""
+        """Choose the snapshot file or data directory to restore when the Kubernetes distribution performs the restore
+        itself. Return a copy of `options` that specifies this source.
+        """
         host, unpacking = self._host, self._search.unpacking
         options = replace(options, unpacking=unpacking)
         found = discover(host.root)
@@ -335,9 +340,11 @@ class SourceChooser(Closing):
         options: RecoverOptions,
         refuse_running: Callable[[], None] = lambda: None,
     ) -> tuple[SourceComparison, Reading, SourceChoice]:
-        """Gather all sources and select one; `--from` and `--at` only narrow the selection.
+        """Gather all recovery sources and select one. `--from` and `--at` restrict which source is selected, but all
+        sources are still gathered.
 
-        `refuse_running` is called before the member's own files are used as the source.
+        Before the member's own files are used as the source, `refuse_running` is called so that the caller can reject a
+        member that is still running.
         """
         comparison = self._gather(found, member, etcd, beside, skip_hash_check=options.skip_hash_check)
         reader, named = comparison.reader, self._named
@@ -374,7 +381,9 @@ class SourceChooser(Closing):
         search = self._search
         urls = etcd.client_urls if etcd is not None else ()
         search.recall(etcd)
-        if member.members:  # If the disk was wiped, the other hosts may only be listed in the backups.
+        # Add the members recorded with this host's backups. If the disk was wiped, they may be the only record of the
+        # other hosts.
+        if member.members:
             former = former_members(search.own_backups)
             others = (other for other in remembered_members(search.own_backups) if other.name not in former)
             member = replace(member, members=(*member.members, *others))
@@ -466,10 +475,13 @@ class SourceChooser(Closing):
         return next(filter(None, (backup.companions() for backup in backups)), ()) if backups else None
 
     def stage(self, companions: Sequence[CompanionFile] | None) -> FilesOfNewHost | None:
-        """Stage the control-plane files for this new host. The recovery may take ownership of their parent directory."""
+        """Write the backed-up control-plane files for this new host to a staging directory. The recovery may later take
+        over the directory that contains them.
+        """
         if companions is None:
             return None
-        # If there are no files, `stage` only reports that fact, so use a directory that does not require root.
+        # With no files to stage, `stage` only reports that they are missing. In that case, use a directory that does
+        # not require root access.
         beside = _existing(self._host.path("/var/lib")) if companions else self._request.sources.access.scratch()
         scratch = self._new_directory(beside)
         return new_host.stage(companions, scratch, self._host, LocalDisk(), self._clock.now())
@@ -482,8 +494,8 @@ class SourceChooser(Closing):
 
 
 def _once_each(candidates: Sequence[Candidate], named: Found | None) -> list[Candidate]:
-    """Remove discovered candidates that duplicate the source specified by the user, merging their ID and hold status
-    into that source.
+    """Remove the discovered sources that duplicate the one that the user specified. The user's source inherits a
+    duplicate's ID, if it has none of its own, and any retention hold.
     """
     if named is None:
         return list(candidates)

@@ -80,10 +80,12 @@ def search_for(
     selects: bool = False,
     identities: tuple[str, ...] = (),
 ) -> Search:
-    """Build the `Search` that defines what `doctor` examines. Its `looked_at` field explains the choice.
+    """Determine what `doctor` examines. The `looked_at` field of the result explains the choice.
 
-    `data_dir` selects an etcd if the host has several or `selects` is true. Otherwise, only the files in `data_dir` are
-    examined. `identities` are the `--identity` values, which decrypt the control-plane files in the backups.
+    `data_dir` has two meanings. If the host has several etcd instances or `selects` is true, it selects one instance.
+    Otherwise, `doctor` examines only the files in that directory.
+
+    `identities` are the private keys given with `--identity`, which decrypt the control-plane files in the backups.
     """
     if data_dir is not None and snapshot is not None:
         raise errors.Usage(
@@ -176,8 +178,8 @@ def _backups_of(
 
 
 def _reach(connection: ConnectionSettings, discovery: EtcdHost, host: Host, environment: Mapping[str, str]) -> Reached:
-    """Resolve the connection to etcd with `reach`. On a host without etcd, the only cluster in backstay.toml takes
-    precedence over etcd's default address.
+    """Determine how to connect to etcd. If this host has no etcd and backstay.toml defines exactly one cluster, connect
+    to that cluster instead of etcd's default address.
     """
     if discovery.chosen is None and discovery.server is None and not discovery.findings:
         clusters = configured_clusters(Access.from_arguments((), environment))
@@ -234,7 +236,11 @@ def _read_problems(
 
 
 def _before_upgrade(cluster: Cluster | None, access: Access) -> tuple[LastBackup, ...]:
-    """Reconstruct the last backup on a host upgraded from backstay 0.3.0 or earlier, which did not store fingerprints."""
+    """Reconstruct the record of this host's last backup after an upgrade from backstay 0.3.0 or earlier.
+
+    Those versions did not store a fingerprint (the revisions and hashes of the backed-up data), so the result has only
+    a revision to compare.
+    """
     point = furthest_point(access.state_directory, cluster.name) if cluster else None
     if cluster is None or point is None:
         return ()

@@ -104,7 +104,9 @@ class HostEnding:
         self._host = here.tools.host
 
     def outcome_of(self, report: Any) -> RecoverySummary | None:
-        """Return the outcome to record, or None if the host only went on standby or a member was removed."""
+        """Return the summary of the recovery for recording. Return None if the operation only put the host on standby
+        or removed a member.
+        """
         return outcome_of(report)
 
     def record(self, entry: Entry) -> None:
@@ -146,7 +148,9 @@ class HostEnding:
         return backup.saved, [advice(failed, why) for why in backup.problems]
 
     def _with_later_backup(self, report: RecoverReport) -> RecoverReport:
-        """Add reminders to take a backup later, because an etcd that must be started manually is not running yet."""
+        """Add reminders to take a backup once etcd is running. The backup cannot be taken now because the operator
+        still has to start etcd manually.
+        """
         commands = backup_commands(self._here.sources, self._host)
         later = [f"once etcd is running, take a backup: `{command}`" for command in commands] or [snapshot_reminder()]
         setup = setup_reminders(self._here.sources.access, self._host, is_new=False)
@@ -158,7 +162,8 @@ class HostEnding:
             here.reporter.note(f"{report.next_hosts[0]} can join now: {report.next_command}")
         saved, failed = self.back_up()
         setup = setup_reminders(here.sources.access, self._host, is_new=here.recovery.was_new_host())
-        # A new host has no signing key yet, so there is no point in suggesting a retry of the backup.
+        # Do not suggest retrying a failed backup on a new host. The host has no signing key yet, so the retry would
+        # fail too.
         notes = report.notes if setup else (*report.notes, *failed)
         if isinstance(report, JoinReport):
             names = tuple(f"the cluster was backed up as {name}" for name in saved)

@@ -82,7 +82,7 @@ class PlannedBootstrap(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class RecoveryHost:
-    """The host being recovered. `tools` and `sources` contain the credentials for its etcd."""
+    """The host being recovered. The credentials for its etcd are in the `tools` and `sources` fields."""
 
     tools: RecoveryTools
     sources: Sources
@@ -129,8 +129,8 @@ class RecoveryHost:
     def observe(self, *, is_recovered: bool = False) -> ClusterState | None:
         """Return the cluster's state as seen from this host, or None if the host has no etcd member.
 
-        Members listed in the host's last backups are included, and the members' hashes are compared. Both steps are
-        skipped if `is_recovered` is true, because a join has just performed them.
+        This also looks for the members listed in the host's last backups and compares the members' hashes. If
+        `is_recovered` is true, the host has just done both while joining the cluster, so they are skipped.
         """
         if (etcd := self.discover().chosen) is None or etcd.data_dir is None:
             return None
@@ -210,7 +210,9 @@ class RecoveryHost:
         return SourceChooser(request, tools.host, tools.clock, self.reporter, tools.progress)
 
     def options(self, asked: RecoverOptions) -> RecoverOptions:
-        """Return `asked` updated with the settings shared by all plans for this host."""
+        """Return a copy of the requested options with the settings that apply to every plan on this host, such as the
+        data directory and credentials.
+        """
         tools = self.tools
         return replace(
             asked,
@@ -224,9 +226,10 @@ class RecoveryHost:
     def plan_bootstrap(
         self, request: SourceRequest, asked: RecoverOptions, program: Path | None = None
     ) -> Iterator[PlannedBootstrap]:
-        """Yield a plan to bootstrap a cluster on this host, using the etcd binary `program` for verification.
+        """Yield a plan to bootstrap a cluster on this host. `program` is the etcd binary with which the restored data
+        is verified.
 
-        The downloaded source is only available inside the `with` block.
+        If the recovery source has to be downloaded, it is available only inside the `with` block.
         """
         tools, recovery = self.tools, self.recovery
         found = find_etcd_on(tools.host, program, self.sources.access.environment.get("PATH", ""))
@@ -270,7 +273,9 @@ class RecoveryHost:
         return read_host_keys(files_of(self.tools.host, self.recovery.stopped()), self.discover())
 
     def plan_old_keys(self, plan: HostPlan, hosts: Mapping[str, HostKeys]) -> dict[str, KeyPlan] | None:
-        """Plan the encryption keys needed to read the pre-recovery data, searching the backups known to this host."""
+        """Determine the encryption keys needed to read the data from before the recovery. The backups known to this
+        host are searched for those keys.
+        """
         self.tools.progress.begin("checking encrypted values", None)
         found = self.discover()
         with self.chooser(SourceRequest("", self.sources)) as chooser:
@@ -316,9 +321,10 @@ class RecoveryHost:
         return gather_join(options, tools.host, tools.clock, tools.progress, self.recovery.stopped())
 
     def _check_k0s(self, facts: RecoverFacts) -> tuple[str, ...]:
-        """Run `refuse_new_authorities` on a k0s controller and return its warnings.
+        """On a k0s controller, check that the host's CAs still match the backup, and return any warnings (see
+        `refuse_new_authorities`).
 
-        The check is skipped if the source is the host's own data, which matches the host's keys.
+        The check is skipped when recovering from the host's own data, because that data matches the host's keys.
         """
         files = HostFiles(self.tools.host.root)
         controller = find_controller(files) if is_of_k0s(facts.etcd) else None
@@ -327,10 +333,11 @@ class RecoveryHost:
         return refuse_new_authorities(facts.choice, controller, files)
 
     def _about_deleted_keys(self) -> str:
-        """Return advice on restoring deleted keys, or "" unless etcd was started manually and has a configured
-        repository.
+        """Return advice on restoring deleted keys, because a user who tries to recover a healthy etcd is probably just
+        missing some keys.
 
-        A user who tries to recover a healthy etcd is probably just missing some keys.
+        The advice applies only to a manually started etcd that has a configured repository. For any other etcd, return
+        "".
         """
         host = self.tools.host
         if not isinstance(host, ManualHost):
@@ -360,8 +367,8 @@ class RecoveryHost:
     def _naming_other_cluster(self) -> Iterator[None]:
         """Add more specific advice to a `ClusterHealthy` error.
 
-        In particular, this host may already serve the requested data while other members serve different data. The
-        cluster is then not healthy, so the message is replaced.
+        The error can also be raised if this host already serves the requested data, but other members serve different
+        data. Such a cluster is not healthy, so in that case the error message is replaced too.
         """
         try:
             yield

@@ -48,8 +48,9 @@ class BootstrapJob:
     build: BackgroundTask[Path] | None
 
     def refuse_unasked(self, typed: str) -> None:
-        """Raise an error if the recovery is blocked by the safety check or by the other hosts, or if the operator has
-        not yet chosen which PKI keys to use. `typed` is the name that the user entered as confirmation.
+        """Raise an error unless the recovery may go ahead. The safety check and the other hosts must allow it, and the
+        operator must have made any required choice of PKI keys. `typed` is the name that the user entered as
+        confirmation.
         """
         refuse_unasked(self.planned.facts, typed, self.planned.options.gone)
         if self.planned.plan.pki is PkiAction.ASK:
@@ -126,10 +127,11 @@ class RollbackJob:
 def plan_stop(
     here: RecoveryHost, leaving: str, founder: str, answers: Answers
 ) -> tuple[StandByPlan | LeavePlan, HostFacts]:
-    """Return a plan to keep etcd stopped on this host until the founding member `founder` has recovered the cluster.
+    """Return a plan that keeps etcd stopped on this host until the cluster has been recovered on `founder`, its new
+    first member.
 
-    `leaving` is a member to remove from the cluster first. If that member is on another host, etcd is not stopped on
-    this host.
+    `leaving` optionally specifies a member to remove from the cluster first. If that member is on another host, the
+    plan only removes it, and etcd keeps running on this host.
     """
     recovery = here.recovery
     host = here.tools.host

@@ -36,8 +36,8 @@ def own_backups(etcd: Installation | None, access: Access, host: Host, cluster: 
             return False
         if own.peer_urls != (DEFAULT_PEER_URL,):
             return True
-        # Every etcd with default settings has this peer URL, so use the endpoint from which the backup was taken to
-        # distinguish them.
+        # The default peer URL does not identify a member, because every etcd with default settings has it. Compare the
+        # endpoint from which the backup was taken instead.
         urls = (
             [backup.endpoint] if backup.endpoint else [url for member in backup.members for url in member.client_urls]
         )
@@ -51,9 +51,10 @@ def own_backups(etcd: Installation | None, access: Access, host: Host, cluster: 
 
 
 def possible_clusters(configuration: Configuration, urls: Sequence[str], host: Host, access: Access) -> list[Cluster]:
-    """Return the configured clusters at `urls`.
+    """Return the configured clusters that could be the etcd at `urls`.
 
-    Addresses can change, so if none matches, return all clusters that are not known to belong to another etcd.
+    These are normally the clusters with a matching address. If there are none, etcd's address may have changed, so all
+    clusters are returned except those known to belong to another etcd.
     """
     if at_urls := clusters_at(configuration, urls):
         return at_urls

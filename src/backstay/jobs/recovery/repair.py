@@ -23,13 +23,15 @@ from backstay.telemetry import Progress, Reporter, SilentProgress
 
 _log = logging.getLogger(__name__)
 _QUOTA_REACHED = "etcd has reached its quota"
-"""The reason for compacting even if changes are unsaved. A repair only compacts etcd when it has reached its quota."""
+"""The reason given for compacting etcd even if some changes have not been saved to a repository. It always applies,
+because a repair compacts etcd only when the quota has been reached.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DoctorJob:
-    """A job that runs `checks` on the targets found by `search`. Findings with a code in `skipped` are suppressed.
-    `has_driver` is true with `--hosts`.
+    """One run of `doctor`. `search` finds what to examine, and `checks` are the checks to run on it. Findings whose
+    code is in `skipped` are suppressed. `has_driver` is true if the run was started with `--hosts`.
     """
 
     host: LocalHost

@@ -70,7 +70,9 @@ def _backups_in(repository: Repository, name: str, cluster: str, access: Access)
         try:
             files = _files_of(repository, point, access)
         except DAMAGE:
-            continue  # `status` reports corrupt backups, and an older backup may contain the same files.
+            # Skip the corrupt backup, because an older one may contain the same files. `status` reports the
+            # corruption.
+            continue
         yield SavedBackup(
             repository=name,
             id=point.id,

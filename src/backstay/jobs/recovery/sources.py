@@ -83,8 +83,8 @@ _SHORT_RETRY = RetryPolicy(attempts=3, total_seconds=30.0)
 
 
 class Found(NamedTuple):
-    """The source specified by `--from`. If `is_exact` is true, there is a single candidate; otherwise, `candidates`
-    lists the backups in a repository.
+    """The recovery sources that `--from` resolves to. If `is_exact` is true, the option identifies a single source.
+    Otherwise, it specifies a repository, and `candidates` lists the backups in it.
     """
 
     candidates: Sequence[Candidate]
@@ -114,7 +114,7 @@ class RecoverySources(Closing):
         self._listed_backups: list[Backups] = []
         self._plain_folders: list[Path] = []
         self.own_backups: list[list[LastBackup]] = []
-        """This host's records of the backups of its etcd. Populated by `recall`."""
+        """What this host has recorded about the backups of its local etcd. The `recall` method loads these records."""
         self.state_directory = state_directory_below(host.root, sources.access)
         self.max_key_loss = MAX_KEY_LOSS
 
@@ -150,7 +150,9 @@ class RecoverySources(Closing):
         self.own_backups = own_backups(etcd, access, self._host, cluster)
 
     def known(self, found: EtcdHost, urls: Sequence[str], own: MemberFiles | None) -> list[Candidate]:
-        """Return the backups known to this host for the etcd at `urls`. `own` contains that etcd's data files."""
+        """Return the backups that this host knows about for the etcd at `urls`. The `own` argument identifies that
+        etcd's data files.
+        """
         places = caught(partial(self._places, urls))
         candidates = [unreachable("backstay.toml", places)] if isinstance(places, BackstayError) else []
         folders = []
@@ -183,7 +185,9 @@ class RecoverySources(Closing):
         ]
 
     def attach_fingerprints(self, candidates: Sequence[Candidate]) -> None:
-        """Attach this host's backup records, including their fingerprints, to the matching candidates."""
+        """Attach this host's record of each backup to the matching candidate recovery source. The record includes a
+        summary of the backup's data (fingerprint).
+        """
         remembered = [backup for backups in self.own_backups for backup in backups]
         for candidate in candidates:
             if candidate.kind in (Kind.BACKUP, Kind.FILE) and candidate.backup is None:
@@ -193,8 +197,8 @@ class RecoverySources(Closing):
                 )
 
     def vanished(self, candidates: Sequence[Candidate]) -> list[Candidate]:
-        """Return a placeholder for this host's newest backup if it is not among `candidates`. Its recorded fingerprint
-        still shows which data would be lost.
+        """Return a placeholder for this host's newest backup if that backup is missing from `candidates`. The host has
+        recorded the backup's revisions and hashes, so the placeholder can still show which data would be lost.
         """
         newest = max((backups[-1] for backups in self.own_backups), key=lambda backup: backup.time, default=None)
         if newest is None or any(candidate.remembered is newest for candidate in candidates):
@@ -206,8 +210,10 @@ class RecoverySources(Closing):
         return [replace(stand_in, id=newest.id, options=SourceOptions("FILE"), remembered=newest, time=newest.time)]
 
     def saved_keys(self, first: Callable[[], Sequence[CompanionFile]] = tuple) -> Iterator[str]:
-        """Yield the EncryptionConfigurations from the files returned by `first`, then from each readable backup in the
-        locations listed so far.
+        """Yield the EncryptionConfigurations that were saved with backups.
+
+        The files that the callback `first` returns are searched first, followed by every readable backup in the
+        locations that have been listed so far.
         """
         self._progress.begin("searching the backups for encryption keys", None)
         for read in (first, *(read for backups in self._listed_backups for read in backups.saved_files())):
@@ -222,8 +228,10 @@ class RecoverySources(Closing):
         return None
 
     def _at_remembered(self, location: str, folders: list[Path], *, is_configured: bool) -> list[Candidate]:
-        """Return the backups at a previously used location that is not in backstay.toml. A directory of plain files is
-        added to `folders` instead.
+        """Return the backups at a location that this host has used before but that is not in backstay.toml.
+
+        If the location is a directory of plain backup files rather than a repository, its backups are not returned. The
+        directory is appended to `folders` instead.
         """
         folder = Path(location)
         if folder.is_absolute() and self._why_silent(folder) is None and file_status.is_dir(folder):
@@ -237,7 +245,8 @@ class RecoverySources(Closing):
             "this host previously saved a backup to this location. To use that backup, specify the repository with "
             "--from or the path to backstay.toml with --config"
         )
-        # If there is a configuration, this repository has been removed from it, so do not report it.
+        # If this host has a configuration, the repository must have been removed from it. Do not report the repository
+        # as unreachable in that case.
         return [] if is_configured else self._unreachable(location, location, problem)
 
     def _listed_at(self, location: str) -> list[Candidate]:
@@ -247,7 +256,7 @@ class RecoverySources(Closing):
         return list(self._backups(location, repository, points, self._sources.access).candidates())
 
     def _unreachable(self, name: str, location: str, problem: BackstayError) -> list[Candidate]:
-        """Return a placeholder for the backups at `location`, which is unreachable. It describes the last non-empty
+        """Return a placeholder for the backups at an unreachable location. The placeholder describes the last non-empty
         backup that this host saved there.
         """
         candidate = replace(unreachable(name, problem), options=SourceOptions(name))
@@ -311,8 +320,8 @@ class RecoverySources(Closing):
                     self._reporter.warn(
                         f"cannot read {name}, which may contain a more recent restore point that matches --at: {answer}"
                     )
-            # Each candidate is its repository's last restore point before that time. In a tie, the first repository
-            # wins.
+            # Each candidate is the last restore point before the --at time in one repository. Choose the newest. In a
+            # tie, the first repository wins.
             return Found([max(states, key=lambda state: (state.time or _NEVER, state.revision or 0))], is_exact=True)
         raise next(iter(problems), None) or errors.Usage(
             "--at selects a backup in a repository, but no repository is configured on this host",
@@ -500,8 +509,9 @@ def _of_cluster(points: Sequence[Manifest], name: str) -> Sequence[Manifest]:
 def _refuse_other_root(repository: Repository, access: Access) -> None:
     """Raise `RepositoryRolledBack` if the given recovery kits belong to another repository.
 
-    A new host has never seen the repository, and anyone can encrypt backups to its public keys. The recovery is about
-    to install files as root, and only the kit's root key can show that they come from the right repository.
+    The recovery is about to install files from a backup as root, so the backup must be authentic. Being able to decrypt
+    it is not enough, because anyone can encrypt to the repository's public keys. A new host has never seen the
+    repository, so only the root key in the kit can show that this is the right one.
     """
     roots = {kit.root.public for kit in access.kits()}
     if roots and roots.isdisjoint((*repository.roots, *repository.former_roots)):

@@ -44,8 +44,9 @@ class FormatUpgrade:
 def plan_upgrade(repository: Repository, access: Access) -> FormatUpgrade:
     """Plan the format upgrade of `repository`. Raises `Usage` if it needs an upgrade but is a replica.
 
-    A corrupt catalogue also raises an error, because a trust document may be missing. The new trust document would
-    reuse its number and could hide the loss of a revocation.
+    A corrupt catalogue also raises an error, because one of the numbered trust documents, which record the trusted
+    keys, may be missing. The upgrade would then write a new trust document with the same number. If the missing
+    document revoked a key, its loss could go unnoticed.
     """
     last_backups = {point.writer: point.time for point in read_catalogue(repository).require_intact().points}
     writers = (writer for writer in repository.trust.writers if writer.revoked is None)
@@ -65,9 +66,9 @@ def plan_upgrade(repository: Repository, access: Access) -> FormatUpgrade:
 def upgrade_format(repository: Repository, root: SigningKey, access: Access) -> None:
     """Upgrade the repository to the newest format. Raises the same errors as `put_trust`.
 
-    The new trust document reuses the previous document's timestamp, so it is byte-identical wherever it is created.
-    This matters because only the host that created a replica knows that it is one. If another host upgrades both the
-    replica and its source, they must remain identical.
+    A replica must stay identical to its source repository, but only the host that created the replica knows that it is
+    one. Another host may therefore upgrade the two separately. To make the results byte-identical, the new trust
+    document (the signed record of who has access) reuses the timestamp of the previous one.
     """
     put_trust(repository, root, now=repository.trust.time)
     remember_trust(access, repository)

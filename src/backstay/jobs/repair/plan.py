@@ -34,8 +34,8 @@ from backstay.telemetry import Progress, Reporter
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PlannedRepair:
-    """A repair plan with its sources open. `repository` is a read-only view in which the files to be replaced already
-    appear intact.
+    """A repair plan, with the sources of the replacement files already open. `repository` is a read-only view of the
+    repository as if those files had already been replaced.
     """
 
     repository: Repository
@@ -86,8 +86,8 @@ def planned_repair(
 
 
 def is_only_copy(state: WriterState, access: Access) -> bool:
-    """Check whether `state` belongs to a replica that has not been promoted: it has not received a backup directly, and
-    no cluster in backstay.toml uses it.
+    """Check whether the repository that `state` describes is only a replica. This is the case if it was created as a
+    copy, no backup has been written to it directly and no cluster in backstay.toml uses it.
     """
     is_in_use = access.named is not None and access.named.configuration.clusters_of(access.named.entry.name)
     return isinstance(state, StateOfCopy) and not state.has_backups and not is_in_use

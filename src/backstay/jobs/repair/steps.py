@@ -62,7 +62,7 @@ class Repair:
         self.result = RepairResult(left=_unrepairable(planned))
 
     def run(self, confirm_losses: Callable[[], None]) -> None:
-        """Repair the files, then the backups, and verify the result."""
+        """Repair the repository's corrupt files first and its backups second, then verify the result."""
         self._repair_files(confirm_losses)
         if self._planned.is_copy:
             return
@@ -184,10 +184,10 @@ class Repair:
         self.result.warnings += dict.fromkeys(finding.sentence for finding in findings)
 
     def _replace_lost_proofs(self, repository: Repository) -> None:
-        """Repeat the history break checks whose results were lost with a manifest.
+        """Repeat the data loss checks whose results were stored in a lost manifest.
 
-        Each manifest stores the result of the check against the previous backup. That backup must be decrypted to
-        compare it again.
+        Each backup is compared with the previous one to detect whether etcd has lost data, and its manifest stores the
+        result. Repeating the comparison requires decrypting the previous backup.
         """
         state = state_of(self._access, repository)
         if (self._planned.plan.losses.manifests or self._planned.transfers) and state.has_signing_key():

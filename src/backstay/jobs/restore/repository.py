@@ -44,7 +44,7 @@ class StateToRestore(NamedTuple):
 
     chosen: ChosenState
     state: State
-    """The restore point as reported to the user. It indicates whether the backup has lost its revision history."""
+    """The restore point as it is reported to the user, including whether the backup's revision history has been removed."""
     point: PointReader
     backup: Manifest
 

@@ -41,8 +41,8 @@ def restore_directories(
     skip_hash_check: bool = False,
     log_of: Path | None = None,
 ) -> RestoreOutput:
-    """Restore `source` into the `targets`, which are all under `parent` if it is given. `log_of` is a data directory
-    whose WAL is replayed on top of `source`.
+    """Restore `source` into the `targets`. If `parent` is given, all targets are under that directory. If `log_of` is
+    given, the WAL in that data directory is replayed on top of `source` first.
 
     Raises `TargetExists` or any error from opening, examining or writing the data.
     """

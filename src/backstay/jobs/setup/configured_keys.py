@@ -32,8 +32,8 @@ def public_keys(identity_file: Path) -> list[str]:
 
 
 class SetupKeys(NamedTuple):
-    """The keys that a new repository inherits from the existing repository `model`. `kit` is that repository's recovery
-    kit, if available.
+    """The keys that a new repository inherits from an existing one. `model` is the existing repository, and `kit` is
+    its recovery kit, if available.
     """
 
     model: RepositoryEntry
@@ -43,8 +43,8 @@ class SetupKeys(NamedTuple):
     served: tuple[str, ...]
     """The locations of the other repositories that use the recovery kit `kit`."""
     host_label: str
-    """This host's label in `model`. A host must have the same label in all repositories, or `revoke` could affect the
-    wrong host.
+    """This host's label in the repository whose keys are inherited (`model`). A host must have the same label in all
+    repositories, or `backstay revoke` could affect the wrong host.
     """
 
     def applied_to(self, options: InitOptions) -> InitOptions:
@@ -62,12 +62,12 @@ def setup_keys(
     *,
     lost: RepositoryEntry | None = None,
 ) -> SetupKeys | None:
-    """Return the keys of the first encrypted repository that this host writes to. Its recovery kit is read from
-    `kit_file` or searched for in `directories`.
+    """Return the keys of the first encrypted repository in `entries` that this host writes to. If there is no such
+    repository, use the keys that this host has recorded for `lost`, the repository being recreated. The recovery kit is
+    read from `kit_file` or searched for in `directories`.
 
-    This host has pinned the root key of any repository that it writes to, so an attacker who controls the storage
-    cannot add a recipient. If no repository in `entries` qualifies, use the keys that this host has recorded for
-    `lost`, the repository being recreated.
+    Only repositories that this host writes to are used, because the host has pinned their root keys. An attacker who
+    controls the storage therefore cannot add a recipient.
 
     Raises `SigningKeyInvalid` if `kit_file` is the wrong kit, or if the recovery kit has been replaced and the new kit
     is not available.

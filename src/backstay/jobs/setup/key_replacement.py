@@ -32,15 +32,17 @@ from backstay.telemetry import Progress
 from backstay.text.plural import enumerated
 
 _MARK = "# Made by `backstay recipient replace`.\n"
-"""The marker on the last line of a newly generated key file. A file with the same name but no marker may contain the
-key that is being replaced.
+"""The last line of a newly generated key file, which identifies it as a replacement key. A file that has the same name
+but not this line may contain the old key that is being replaced.
 """
 _OTHER_DIRECTORY = "specify an empty directory for the new keys with --keys DIR"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NewKey:
-    """A key that replaces the public keys in `old`. `kit` is only set for a recovery kit, and `file` is None for a passphrase."""
+    """A new key pair, which replaces the public keys listed in `old`. `kit` is set only if the new key belongs to a
+    recovery kit. `file` is None if the key is a passphrase.
+    """
 
     recipient: TrustedRecipient
     identity: AgeIdentity
@@ -71,8 +73,10 @@ class ReplacementPlan:
         return frozenset(public for key in self.keys for public in key.old)
 
     def of(self, repository: Repository) -> KeyReplacement:
-        """Return the key changes for one repository. A new identity only gets access if the old identity had access,
-        except that a new recovery kit is added to every repository.
+        """Return the key changes for one repository.
+
+        A new private key (identity) gets access only if the key that it replaces had access. The exception is the key
+        in a new recovery kit, which is added to every repository.
         """
         present = {recipient.public for recipient in repository.trust.recipients}
         recipients = {}
@@ -107,7 +111,7 @@ def plan_replacement(
     """Plan the replacement of the keys in `names`, by default the recovery kit and operator.key. The new keys will be
     saved in `directory`.
 
-    Raises `Usage` or `TargetExists`, or `SigningKeyInvalid` if a repository's recovery kit is missing.
+    Raises `SigningKeyInvalid` if a repository's recovery kit is missing. May also raise `Usage` or `TargetExists`.
     """
     repositories = copies.run_in_repositories(lambda place: _original(place, copies))
     keys = []
@@ -155,8 +159,8 @@ def replace_in_all(
 
 
 def settings_with(publics: Collection[str], configuration: Configuration | None) -> Iterator[str]:
-    """Yield the settings in backstay.toml that refer to one of these public keys. Files that were encrypted for the
-    recipients in these settings cannot be switched to a new key.
+    """Yield the settings in backstay.toml that list one of these public keys as a recipient. Files that were already
+    encrypted under these settings cannot be switched to a new key.
     """
     if configuration is None:
         return
@@ -272,11 +276,11 @@ def _saved_text(file: Path) -> str:
 
 
 def _refuse_used(key: NewKey, repositories: Collection[Repository], kits: Kits, *, has_unsaved: bool) -> None:
-    """Raise `TargetExists` if `key` is left over from an earlier replacement, so that it is not mistaken for a new key
-    or trusted again.
+    """Raise `TargetExists` if `key` is left over from an earlier key replacement. Such a key must not be mistaken for a
+    new key or trusted again.
 
-    Each attempt saves all of its keys before any of them is trusted. If one key is already trusted while another is
-    unsaved, the trusted key must therefore come from an earlier replacement.
+    A replacement saves all of its new keys before the repositories trust any of them. If one key is already trusted
+    while another has not been saved yet, the trusted key must therefore come from an earlier replacement.
     """
     is_used = key.kit is not None and all(kit.keys.root == key.kit.root for kit in kits.given)
     for repository in repositories:

@@ -108,10 +108,10 @@ def make_repository(
     *,
     served: Sequence[str] = (),
 ) -> Founded:
-    """Create a repository. The `keep` callback must save the new keys and the recovery kit; if it fails, the repository
-    is not created.
+    """Create a repository. The `keep` callback must save the new keys and the recovery kit. If the callback fails, the
+    repository is not created.
 
-    The kit also lists the locations in `served`.
+    The recovery kit lists the new repository's location and any additional locations in `served`.
     """
     make_directory(location, access, reporter)
     with opened_destination(location, access) as store:

@@ -1,8 +1,8 @@
 """Collects the backup information reported by `status`, `doctor` and `report`.
 
-configured  the clusters in backstay.toml, checked against their objectives
-repository  the clusters in one repository
-plain       the clusters in a plain-file destination
-remembered  the destinations that this host has used without a backstay.toml
-reports     the clusters' audit logs, for `report`
+* `configured` checks the clusters in backstay.toml against their objectives.
+* `repository` covers the clusters in one repository.
+* `plain` covers the clusters in a destination that stores plain snapshot files.
+* `remembered` covers the destinations that this host has used without a backstay.toml.
+* `reports` reads the clusters' audit logs for `report`.
 """

@@ -201,7 +201,9 @@ def _defragmentation(cluster: Cluster, state: Path, now: datetime) -> str:
 
 
 def _etcd_health(cluster: Cluster, state: Path) -> EtcdHealth | None:
-    """Return etcd's last recorded health. If `watch` is disabled, only return outages, which scheduled runs still record."""
+    """Return etcd's last recorded health. If the `watch` setting is disabled, return it only if it shows an outage,
+    because scheduled runs record outages regardless of that setting.
+    """
     health = read_etcd_health(state, cluster.name)
     return health if cluster.watch or (health is not None and health.has_outage) else None
 
@@ -249,8 +251,11 @@ def _lacking(copies: Sequence[ConfiguredCopy]) -> list[Finding]:
 
 
 def _with_attempts(copy: CopyStatus, memory: CopyMemory) -> CopyStatus:
-    """Return `copy` updated with this host's scheduled runs. Failed runs are not reported if a backup has been taken since."""
-    # Backups that were not taken by these runs have zero duration.
+    """Add this host's scheduled runs to the status of a destination (`copy`) and return the result. Failed runs are not
+    reported if a backup has been taken since.
+    """
+    # Backups that were taken outside this host's scheduled runs are recorded as successful runs with zero duration.
+    # Skip them.
     own = (run for run in memory.runs if run.ended > run.started or not run.good)
     copy = replace(copy, runs=tuple(sorted(own, key=lambda run: run.started, reverse=True)))
     if memory.problem in (RUN_KILLED.code, CORRUPT):  # These problems are reported as separate findings.
@@ -287,12 +292,13 @@ def copy_status(copy: Copy, answer: CopyState | errors.BackstayError, archive_pr
 
 
 def unstarted_backups(cluster: Cluster, access: Access, newest: datetime | None, interval: timedelta) -> list[Problem]:
-    """Report a problem if `recover` has rebuilt this host and it still needs signing keys or a timer to take backups.
+    """Report a problem if backups have not resumed since `recover` rebuilt this host, because the host still has no
+    signing keys or no timer.
 
-    Cron or another host may take the backups instead, so the problem is also resolved if the `newest` backup was taken
-    more than one `interval` after the recovery.
+    Cron or another host may be taking the backups instead. The problem is therefore not reported if the latest backup
+    (`newest`) was taken more than `interval` after the recovery.
     """
-    # Most hosts return here, which avoids importing the recovery modules.
+    # Most hosts have no recovery journals. Returning early avoids importing the recovery modules.
     if not os.path.isdir(access.root / _JOURNALS):
         return []
     rebuilt = _time_of_rebuild(access, is_by_hand=lacks_all_keys(cluster, access))
@@ -312,7 +318,7 @@ def _time_of_rebuild(access: Access, *, is_by_hand: bool) -> datetime | None:
     """Return the time of the recovery that installed this machine's files. If they were installed manually, use the
     latest completed recovery.
     """
-    # Only root can read the journals, and `doctor` reports corrupt ones.
+    # Errors can be ignored: only root can read the recovery journals, and `doctor` reports corrupt ones.
     with suppress(OSError, errors.FormatInvalid):
         for path in journal_lines.paths(access.root / _JOURNALS, newest_first=True):
             lines = journal_lines.read(path)

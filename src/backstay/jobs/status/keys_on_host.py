@@ -32,10 +32,11 @@ _AFTER_TEST = (
 def keys_on_host(
     cluster: Cluster, access: Access, states: Sequence[CopyState], now: datetime, *, is_observer: bool
 ) -> Iterator[Finding]:
-    """Yield at most one finding about the key files of `cluster`, and update this host's records of them.
+    """Check the private key files of `cluster` on this host, update the host's records of them, and yield at most one
+    finding.
 
     `states` describes the repositories that could be read. If `is_observer` is true, this host is not the one being
-    backed up, so it is safe to keep keys on it.
+    backed up, so it is safe to keep private keys on it.
     """
     if access.configuration is None or access.configuration.file is None:
         return
@@ -63,7 +64,9 @@ def keys_on_host(
 def _key_files(
     cluster: Cluster, access: Access, configuration_file: Path, custody: KeyCustody, states: Sequence[CopyState]
 ) -> tuple[list[KeyFile], set[str]]:
-    """Return the recorded key files of `cluster`, and the paths of its key files that currently exist."""
+    """Return the private key files that this host has recorded for `cluster`, and the paths of the cluster's private
+    key files that currently exist.
+    """
     recipients = {recipient for state in states for recipient in state.recipients}
     needed = _maintenance_identities(cluster, access)
     usual = _usual_paths(cluster, configuration_file, access.state_directory) - needed
@@ -74,11 +77,11 @@ def _key_files(
 
 
 def _has_tested_copy(custody: KeyCustody, states: Sequence[CopyState], files: Sequence[KeyFile]) -> bool:
-    """Check whether an off-host copy of a current key has been tested for every repository and for every set of new key
-    files.
+    """Check whether the private keys are known to have working copies outside this host.
 
-    Only current keys count, because testing an old key does not show that its replacement has a copy. Test results are
-    saved locally because they expire from the repository.
+    Each repository, and each set of new key files, needs at least one key whose off-host copy has been tested. Only
+    current keys count, because testing an old key does not show that its replacement has a copy. Test results are saved
+    locally because they expire from the repository.
     """
     elsewhere = {recipient for state in states for recipient in state.tested_elsewhere}
     custody.remember_tested(elsewhere)

@@ -29,7 +29,7 @@ def remembered_problems(last_backups: Iterable[LastBackup], access: Access, host
 
 def _current_problems(last: LastBackup, access: Access, host: Host) -> Iterator[Finding]:
     folder = Path(last.location.removeprefix("file://"))
-    # The options and credentials for remote storage are not recorded, so it cannot be checked.
+    # Only local directories can be checked, because the options and credentials for remote storage are not recorded.
     if not folder.is_absolute():
         check = advice("check it with `backstay status REPO`, or add it to backstay.toml")
         finding = COPY_UNREACHABLE.at(

@@ -52,10 +52,10 @@ class ReportPeriod(NamedTuple):
 
 
 class _Reading(NamedTuple):
-    """The data read from one destination for a report.
+    """The data read from one backup destination for a report.
 
-    `glance` is a partial state based only on the newest backup and the audit log. `is_expensive` is true if reading the
-    full state would take many requests.
+    `glance` is a quick, partial view of the destination's state, based only on the newest backup and the audit log.
+    `is_expensive` is true if reading the full state would take many requests.
     """
 
     record: Record

@@ -42,8 +42,8 @@ def unconfigured_copy(location: str, answer: CopyState | errors.BackstayError) -
 def read_status(
     location: str, cluster: str, access: Access, reporter: Reporter, *, without: Collection[str] = ()
 ) -> RepositoryStatus:
-    """Return the status of the clusters with backups in one repository, without checking objectives. Clusters in
-    `without` are skipped because the caller evaluates them.
+    """Return the backup status of each cluster in one repository, without checking objectives such as the RPO. The
+    clusters listed in `without` are skipped, because the caller evaluates them itself.
     """
     now = SystemClock().now()
     with opened_repository(location, access, reporter, reads_only_new=True) as repository:

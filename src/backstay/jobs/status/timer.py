@@ -47,10 +47,10 @@ def _timers(cluster: Cluster, access: Access) -> tuple[Path, Path]:
 
 
 def timer_note(cluster: Cluster, access: Access, newest: datetime | None, interval: timedelta) -> Finding | None:
-    """Return a finding if the timer has been removed or runs too infrequently.
+    """Return a finding if the backup timer has been removed or runs too infrequently.
 
-    A removal is not reported if the `newest` backup was taken more than one `interval` later, because cron or another
-    host may have taken over.
+    A removed timer is not reported if backups have continued without it, because cron or another host may have taken
+    over. This is assumed if the newest backup was taken more than one `interval` after the removal.
     """
     own, packaged = _timers(cluster, access)
     if os.path.lexists(packaged):

@@ -128,7 +128,8 @@ def write_location(move: Move) -> None:
     """Update the repository's location in the current backstay.toml. Errors from `revalidate` and from writing the file
     are propagated.
     """
-    # A concurrent switch of another cluster's repository holds different run locks, so lock the directory too.
+    # Another command may be switching a different cluster's repository and editing the same file. The run locks do not
+    # exclude that command, so lock the directory too.
     with locked_directory(move.file.parent):
         rewrite(LocalDisk(), move.file, revalidate(move).text.encode())
 
@@ -156,10 +157,11 @@ def _is_inside(inner: str, outer: str) -> bool:
 
 
 def adopt_copy(location: str, access: Access) -> None:
-    """If the repository at `location` is a copy of the one that this host has used so far, register it as a replica.
+    """Register the repository at `location` as a replica if it is a copy of the repository that this host has used so
+    far.
 
-    This host may have taken a backup at the old location after the copy was made. The absence of that backup must not
-    be mistaken for a rollback.
+    This host may have taken a backup at the old location after the copy was made. That backup is missing from the copy,
+    which must not be mistaken for a rollback of the repository.
     """
     with opened_store(location, access, read_only=True) as store:
         copy = open_repository(store, ())

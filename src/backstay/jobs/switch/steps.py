@@ -39,8 +39,8 @@ from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Progress, Reporter
 
 _UNLOCKED_UPDATES = 3
-"""The number of copy passes made without a lock. A backup written during the first pass can also be slow to copy, and
-must not delay scheduled runs.
+"""The number of copy passes before the lock is taken. One pass is not enough, because a backup written during that pass
+can also be slow to copy. Copying it under the lock would delay scheduled runs.
 """
 
 
@@ -55,7 +55,9 @@ class SwitchReport:
     kept_slots: int
     """The number of key slots for removed recipients that could not be deleted from the new storage."""
     note_failure: str
-    """The reason why no forwarding note was written at the old location, or "" on success."""
+    """The reason why the note that points to the repository's new location could not be written at the old location, or
+    "" if it was written.
+    """
     unsaved: Sequence[str]
     """The environment variables that scheduled backups need but that this command could not save."""
     backup_hosts: Sequence[str]
@@ -85,7 +87,8 @@ class Switch:
         """Copy and verify the repository without locking it. Raises the same errors as `VerifiedCopy.update`."""
         note = read_forwarding(self._source)
         if note is not None and note.location != self._full_location and not self._move.is_done:
-            # Ignore a note left by an interrupted attempt, or one that this command will remove.
+            # Report that the repository has already been moved. This is skipped if the forwarding note was left by an
+            # interrupted attempt, or if this command will remove the note.
             report_forwarding(self._source)
         for _ in range(_UNLOCKED_UPDATES - 1):
             self._update()
@@ -142,8 +145,8 @@ class Switch:
     def _update(self) -> CopyReport:
         if self._move.is_done:
             return self._copy.update(self._source)
-        # Register the replica on this host before writing the first object, so that an incomplete copy is not mistaken
-        # for a rollback.
+        # Register the replica on this host before writing the first object. Otherwise, an incomplete copy could be
+        # mistaken for a repository that was rolled back to an earlier state.
         return self._copy.update(self._source, lambda: self._target_state.pin(self._source.description.root))
 
     @contextmanager
@@ -167,8 +170,8 @@ class Switch:
 
     @contextmanager
     def _forwarding(self) -> Iterator[str]:
-        """Write the forwarding note, and remove it if the `with` block fails. Yield the error message if the note could
-        not be written.
+        """Write a note in the old repository that points to its new location, and remove the note if the `with` block
+        fails. Yield the error message if the note could not be written, otherwise an empty string.
         """
         if self._move.is_done:
             yield ""
@@ -192,8 +195,8 @@ class Switch:
         return ""
 
     def _prepare_target(self, report: CopyReport) -> int:
-        """Prepare the target and this host for backups at the new location. Return the number of stale key slots that
-        could not be deleted.
+        """Prepare the target repository and this host for taking backups at the new location. Return the number of
+        outdated key slots (data keys encrypted for a recipient) that could not be deleted.
         """
         kept_slots = _remove_former_slots(self._source, report.target)
         remove_forwarding(report.target)
@@ -202,7 +205,8 @@ class Switch:
                 report.target.damage_reports.add(name)
         if not self._move.is_done:
             self._target_state.see_copy(self._source_state, report.catalogue)
-        # Request a backup, because the change archive needs a backup from this host at the new location.
+        # Request a backup, because this host can archive changes at the new location only after it has stored a backup
+        # there.
         for journal in self._journals:
             journal.request_while_locked()
         return kept_slots
@@ -214,7 +218,7 @@ class Switch:
         return None
 
     def _backup_hosts(self, report: CopyReport) -> list[str]:
-        """Return the hosts that have taken a backup, and the hosts whose heartbeat shows that they are standing by."""
+        """Return the hosts that have taken a backup, and the hosts whose heartbeat shows that they are ready to take one."""
         hosts = hosts_with_backups(report.target, report.catalogue)
         with suppress(errors.BackstayError):
             for cluster in self._move.clusters:

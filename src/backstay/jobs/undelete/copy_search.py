@@ -19,8 +19,10 @@ class Copy(NamedTuple):
 
 
 class CopyAnswer(NamedTuple):
-    """The best search result across repositories. Unless the result is exact, it includes a warning for each repository
-    that could not be searched and might have had a better one.
+    """The best search result across all repositories.
+
+    If the result is not exact, a repository that could not be searched may contain a better one. `warnings` then has an
+    entry for each such repository.
     """
 
     copy: Copy
@@ -29,16 +31,19 @@ class CopyAnswer(NamedTuple):
 
 
 def copies_of(source: str, sources: Sources) -> list[Copy]:
-    """Return `source` and, if the user did not specify a source, the cluster's other repositories."""
+    """Return the repositories to search: `source`, followed by the cluster's other repositories unless the user
+    specified the source explicitly.
+    """
     others = () if sources.copies is None else sources.copies.others
     return [Copy(source, sources), *(Copy(other.name, replace(sources, cluster=other.cluster)) for other in others)]
 
 
 def search_copies(copies: Sequence[Copy], search: Callable[[Copy], StateChoice]) -> CopyAnswer:
-    """Search `copies` and return the best result. The first entry must be the repository with the newest data.
+    """Search the repositories in `copies` and return the best result. The repository with the newest data must be
+    first.
 
-    If a more up-to-date repository could not be searched and the result is not exact, raise that repository's error, so
-    that stale data is not presented as current.
+    An inexact result may be out of date if a repository with newer data could not be searched. In that case, that
+    repository's error is raised, so that stale data is not presented as current.
     """
     answers: list[CopyAnswer] = []
     failures: dict[str, errors.BackstayError] = {}
@@ -64,8 +69,8 @@ def search_copies(copies: Sequence[Copy], search: Callable[[Copy], StateChoice])
 
 
 def is_certain(choice: StateChoice) -> bool:
-    """Check whether no other repository can have a better result. This is the case if this repository contains every
-    change from the restore point to the present.
+    """Check whether searching other repositories is unnecessary because none can offer a better restore point. This is
+    the case if this repository contains every change from the chosen restore point to the present.
     """
     if choice.likely.gap is not None:
         return False
@@ -84,18 +89,19 @@ def _is_exact(choice: StateChoice) -> bool:
 
 
 def _is_final(choice: StateChoice) -> bool:
-    """Check whether this repository contains every change since the deletion that it found. If so, no other repository
-    can contain a later deletion.
+    """Check whether the search can stop at this repository. This is the case if a deletion was found and the repository
+    contains every change since then, because no other repository can then contain a later deletion.
     """
     has_deletion = choice.accident is not None and bool(choice.accident.deletions)
     return has_deletion and _is_exact(choice) and choice.is_after_last_backup
 
 
 def _merit(choice: StateChoice) -> tuple[bool, int, bool, int]:
-    """Return the sort key for ranking search results.
+    """Return the sort key for ranking search results. The criteria are, in order:
 
-    A result ranks highest if it would undo a deletion, or an edit that the user wants to overwrite. Among equally
-    ranked results, the later restore point is preferred, and then the more complete history.
+    * The result would undo a deletion, or undo an edit that the user wants to overwrite.
+    * Its restore point is later.
+    * Its history is more complete.
     """
     accident = choice.accident
     if accident is None:

@@ -47,8 +47,10 @@ class _File:
 
 
 class FolderSearch(Closing):
-    """A search of one snapshot directory. `older` returns the files before `newest`, newest first. The `at` field of
-    each result is a revision.
+    """A search for deleted or changed objects in one directory of snapshots.
+
+    `newest` contains the objects of the newest snapshot, and calling `older` lists the earlier files, newest first. In
+    each result, the `at` field is a revision.
     """
 
     def __init__(
@@ -67,10 +69,10 @@ class FolderSearch(Closing):
         self._opened = ExitStack()
 
     def choose(self, scope: Scope, present: Present) -> StateChoice:
-        """Select the newest snapshot that contains a lost object.
+        """Select the newest snapshot that still contains a lost object.
 
-        If the deletion happened before the last scheduled snapshot and the user has not named the object, it may have
-        been intentional. In that case, the last scheduled snapshot is offered as an alternative.
+        A deletion that happened before the last scheduled snapshot may have been intentional. In that case, the last
+        scheduled snapshot is offered as an alternative, unless the user specified the object by name.
         """
         file = self._newest
         newest = self._choose_in(file, scope, present)
@@ -92,14 +94,16 @@ class FolderSearch(Closing):
         return newest
 
     def choose_for_comparison(self, scope: Scope, present: Present) -> StateChoice:
-        """Select the snapshot to compare with the cluster. If nothing was deleted, this is the last scheduled snapshot,
-        so the comparison shows the changes since then.
+        """Select the snapshot to compare with the cluster. If nothing was deleted, the last scheduled snapshot is
+        selected, so that the comparison shows what has changed since that snapshot.
         """
         return self.choose(scope, present)
 
     def choose_for_copy(self, scope: Scope, present: Present) -> StateChoice:
-        """Select the snapshot to copy from. Unlike `choose`, stop at the newest file if it contains `scope`, because a
-        copy should not undo old deletions.
+        """Select the snapshot from which to copy objects.
+
+        If the newest snapshot contains the objects in `scope`, it is used. Unlike `choose`, this method then does not
+        search older snapshots, because a copy should not bring back objects that were deleted earlier.
         """
         if Losses(self._newest.objects, scope).has_scope():
             return self._choose_in(self._newest, scope, present)
@@ -139,12 +143,16 @@ class FolderSearch(Closing):
         self._opened.close()
 
     def _choose_in(self, file: _File, scope: Scope, present: Present) -> StateChoice:
-        """Return the restore point before the last incident in or after `file`, or the file itself if there was no incident."""
+        """Return the restore point just before the most recent incident, searching the history in the snapshot `file`
+        and everything after it. If there was no incident, the restore point is the snapshot itself.
+        """
         stored = Losses(file.objects, scope, is_extra=file.is_extra)
         found = list(accidents(self._losses(file, stored, scope, present)))
         accident = next(iter(found), None)
         if accident is not None and not accident.is_named and self.backups_since(accident.first) > file.backups_since:
-            accident = None  # A deletion that precedes the backup may have been intentional.
+            # The deletion happened before the backup was taken, so it may have been intentional. Do not treat it as an
+            # incident.
+            accident = None
         if accident is None:
             gap = self._gap_after(stored, file)
             state = WholeState(at="", time=None, backup_time=file.saved, file=str(file.path), gap=gap)

@@ -1,5 +1,5 @@
-"""Takes the extra backups of `kube restore`. The first preserves etcd's history before the command searches or prompts,
-and the second saves the restored state.
+"""Takes the two extra backups that accompany a `kube restore`. The first preserves etcd's revision history before the
+command searches or prompts. The second saves the state after the restore.
 """
 
 import os
@@ -65,10 +65,10 @@ def ends_with_extra_backup(source: str, sources: Sources) -> bool:
 
 
 def _obstacle(repository: Repository, newest: Manifest, settings: BackupSettings, is_same: IsSameEtcd) -> str:
-    """Return the reason why the extra backup must not be stored, or "".
+    """Return the reason why the extra backup must not be stored, or "" if it may be stored.
 
-    The user did not request this backup, yet it becomes `latest`, so it must come from the same etcd and be as complete
-    as the previous backup.
+    The user did not request this backup, but it will become the `latest` one. It must therefore come from the same etcd
+    as the previous backup and be just as complete.
     """
     if newest.of_kind(ObjectClass.COMPANIONS) and not settings.companions:
         return (
@@ -81,5 +81,6 @@ def _obstacle(repository: Repository, newest: Manifest, settings: BackupSettings
     except errors.KeyUnavailable:
         if settings.configured is None:
             raise
-        # Another host took the last backup, so trust backstay.toml, which assigns this etcd to the repository.
+        # Another host took the last backup, so this host cannot decrypt it to check which cluster it came from. Trust
+        # backstay.toml, which assigns this etcd to the repository.
         return ""

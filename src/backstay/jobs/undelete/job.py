@@ -70,7 +70,8 @@ class RestoreJob:
     """A single `kube restore` operation. Call `plan`, `carry_out` and `finish` in that order; a dry run only calls
     `plan`.
 
-    After planning, call `choose` to let the user switch to the `whole` plan.
+    After planning, call `choose` to offer the user a restore of the whole incident instead of just the selected
+    objects.
     """
 
     _selection: SelectionRestore
@@ -95,11 +96,11 @@ class RestoreJob:
         self.state = self._open(self.choice)
         self._reminder = opened.enter_context(ExitStack())
         self.whole: Planned | None = None
-        """The plan for restoring the whole incident. Set only in interactive mode, and only if it restores more than
-        the selection.
+        """An alternative plan that restores everything lost in the incident. It is set only in interactive mode, and
+        only if it restores more than the objects that the user selected.
         """
         self.undo_command = ""
-        """The command that restores the objects replaced or deleted by `carry_out`."""
+        """The command that undoes this restore by bringing back the objects that it replaced or deleted."""
         self.earlier_undos: list[EarlierUndo] = []
         self._has_written = False
 
@@ -150,8 +151,10 @@ class RestoreJob:
         return plan
 
     def choose(self, plan: Plan, *, takes_all: bool) -> Plan:
-        """Return the plan that the user chose: the `whole` plan if `takes_all` is true, or otherwise `plan` with the
-        additional steps marked as declined.
+        """Return the plan that the user chose when offered to restore the whole incident.
+
+        If `takes_all` is true, this is the plan for the whole incident. Otherwise it is `plan`, in which the conflicts
+        that the larger plan would have overwritten are marked as declined.
         """
         if self.whole is not None and takes_all:
             self._selection, self._restore, plan = self.whole
@@ -164,11 +167,15 @@ class RestoreJob:
         return plan
 
     def abandoned_plan(self) -> Plan:
-        """Return a plan that describes the objects still missing after `NamespaceEnding` was raised."""
+        """Return a plan that lists the objects that are still missing after the restore failed because a namespace is
+        Terminating (`NamespaceEnding`).
+        """
         return self._restore.abandoned_plan()
 
     def carry_out(self, plan: Plan) -> None:
-        """Save the objects that `plan` replaces and apply it. The results and any other missing objects are recorded in `plan`."""
+        """Apply the restore plan, after saving the objects that it replaces. The results are recorded in `plan`,
+        together with any other objects that are found to be missing.
+        """
         self._prepare(plan)
         self._has_written = plan.changes_cluster
         try:
@@ -189,14 +196,14 @@ class RestoreJob:
                 self._widen(plan)
 
     def finish(self, plan: Plan) -> list[errors.BackstayError]:
-        """Back up the restored cluster and check the result. Return `ResultCheck.remarks`; errors from
-        `ResultCheck.require_success` are propagated.
+        """Back up the restored cluster and check the result of the restore. Returns the remaining differences that are
+        probably intentional. Errors from `ResultCheck.require_success` are propagated.
         """
         if self._has_written and not self._request.into_other_cluster:
             self._finder.save_result(self._living.present)
         check = self._restore.result_check(plan)
         check.require_success(plan)
-        self._reminder.close()  # The advice in the remarks refers to a different restore point.
+        self._reminder.close()  # Stop adding this restore point to advice; the remarks refer to another one.
         return list(check.remarks(plan))
 
     @contextmanager
@@ -318,8 +325,8 @@ class RestoreJob:
 
 
 def _is_untouched_claim(step: Step) -> bool:
-    """Check whether the step is for a PVC that the user named but that still exists. The user is then probably missing
-    files on the volume.
+    """Check whether the user asked to restore a PVC that still exists. In that case, the user has probably lost files
+    on the volume rather than the PVC itself.
     """
     is_same = text(step.living, "metadata", "uid") == text(step.stored, "metadata", "uid")
     return step.identity.kind == "PersistentVolumeClaim" and step.is_named and is_same

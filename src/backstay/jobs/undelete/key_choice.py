@@ -1,8 +1,10 @@
 """Selects the values that `restore-keys` writes when the user has not specified a restore point.
 
-A missing key gets its last saved value. For a prefix, the keys are taken from just before the incident that deleted the
-missing ones. A deletion is considered even if its keys have been restored, so that rerunning the command does not move
-on to an older deletion.
+For a single missing key, its last saved value is used. For a prefix, the values are taken from just before the incident
+that deleted the missing keys.
+
+A deletion can still be selected after its keys have been restored. Otherwise, running the command a second time would
+move on to an older deletion.
 """
 
 import heapq
@@ -179,8 +181,9 @@ class KeyChoice:
         )
 
     def _ask(self, search: KeySearch, groups: Sequence[Sequence[KeyDeletion]]) -> Candidate | None:
-        """Select the restore point for prefixes and overwritten keys, prompting if necessary. Return None if the last
-        saved values are sufficient.
+        """Select the restore point to use for key prefixes and for keys that will be overwritten. The user is prompted
+        if the choice is unclear. Return None if no restore point is needed because the last saved values are
+        sufficient.
         """
         open_groups = [group for group in groups if any(one.item.key not in search.present for one in group)]
         candidates = [self._before(search, group) for group in open_groups]
@@ -229,8 +232,8 @@ class KeyChoice:
         return Candidate(search.found_in[first.item.key], first.until, text)
 
     def _earlier_states(self, search: KeySearch) -> Iterator[Candidate]:
-        """Yield a restore point for each earlier value of the keys to overwrite. The descriptions omit the values,
-        which may be secret.
+        """Yield a restore point for each earlier value of the keys that are to be overwritten. The description of a
+        restore point does not include the value, because the value may be secret.
         """
         for key in sorted(search.earlier_values):
             for (item, until), stretch, history in search.earlier_values[key].values():
@@ -261,7 +264,7 @@ class KeyChoice:
         for key in items.keys() - search.present.keys():
             if key in search.deletions:
                 items[key] = search.deletions[key].item
-            else:  # The key belongs to a history that was discarded by a restore.
+            else:  # The key was never deleted. It is missing because etcd was restored to a state without it.
                 del items[key]
         for key in (items.keys() & search.present.keys() & search.deletions.keys()) - wanted.overwrite:
             # An earlier invocation has already restored this key.
@@ -270,8 +273,8 @@ class KeyChoice:
         return items
 
     def _report_limits(self, search: KeySearch, used: Sequence[KeyDeletion], *, has_deletion: bool) -> None:
-        """Report the parts of the history that were not searched. Raises `SourceUnclear` if the values to restore may
-        be out of date; see `_check_omissions`.
+        """Tell the user which parts of the history were not searched. Raises `SourceUnclear` if the values to restore
+        may be out of date, which `_check_omissions` decides.
         """
         caller = self._caller
         now = caller.clock.now()
@@ -297,8 +300,8 @@ class KeyChoice:
     def _check_omissions(self, search: KeySearch, saved: SavedStretches, used: Sequence[KeyDeletion]) -> None:
         """Report changes that could not be read.
 
-        If unreadable backups may contain newer values for the keys to restore and the user cannot be prompted, raise
-        `SourceUnclear` instead of writing out-of-date values. A dry run does not raise this error.
+        An unreadable backup may contain newer values for the keys to restore. If so, and if the user cannot be
+        prompted, raise `SourceUnclear` instead of writing out-of-date values. A dry run does not raise this error.
         """
         caller = self._caller
         unconfirmed = [one for one in used if one.item.key not in search.seen_in_etcd]
@@ -323,5 +326,7 @@ class KeyChoice:
 
 
 def _has_restored_keys(search: KeySearch, groups: Sequence[Sequence[KeyDeletion]]) -> bool:
-    """Check whether any key in `groups` has the same value as before its deletion. All of these keys must exist again."""
+    """Check whether any of the deleted keys in `groups` has been recreated with the value that it had before the
+    deletion. The caller must pass only keys that exist again.
+    """
     return any(search.present[one.item.key].value == one.item.value for group in groups for one in group)

@@ -54,12 +54,14 @@ class KeySearch:
         self.wanted, self._live, self._leases = wanted, live, leases
         self.deletions: dict[bytes, KeyDeletion] = {}
         self.found_in: dict[bytes, Stretch] = {}
-        """The history segment that contains each entry of `deletions`. Segments from backups are preferred, because
-        etcd compacts its history.
+        """For each key in `deletions`, the part of the revision history in which the deletion was found. History from a
+        backup is preferred over history from the running etcd, which may be compacted later.
         """
         self.earlier_values: dict[bytes, dict[bytes, EarlierValue]] = defaultdict(dict)
         self.newest_saved: dict[bytes, KeyValue] | None = None
-        """The selected keys at the newest saved restore point, or None if it has not been read."""
+        """The selected keys and their values at the newest saved restore point, or None if that restore point has not
+        been read.
+        """
         self.has_all_since_saved = False
         """Whether the running etcd still has every change since the newest saved restore point."""
         self._observations: dict[int, list[Observation]] = defaultdict(list)
@@ -78,7 +80,7 @@ class KeySearch:
 
     @property
     def unfound(self) -> list[bytes]:
-        """The requested keys that are missing from etcd and have not been found in any history segment so far."""
+        """The requested keys that are missing from etcd and that the search of the revision history has not found yet."""
         return [key for key in self.wanted.names if key not in self.present and key not in self.deletions]
 
     @property
@@ -88,7 +90,9 @@ class KeySearch:
         return [one for one in below if not one.item.lease or one.item.lease in self._leases]
 
     def read(self, saved: Iterable[Stretch]) -> bool:
-        """Search the `saved` history segments, newest first. Return False if they ran out before the search was complete."""
+        """Search the given segments of saved revision history, newest first. Return True once the search is complete,
+        or False if it is still incomplete after the last segment.
+        """
         has_prefixes = bool(self.wanted.prefixes)
         for stretch in saved:
             if self.newest_saved is None:
@@ -97,7 +101,8 @@ class KeySearch:
             else:
                 found = None
             history = stretch.history + self._offset
-            # Deletions in a history that a restore has discarded are not the user's recent deletions.
+            # A restore of etcd discards part of its history. Deletions in that part are not the recent ones that the
+            # user is looking for.
             has_prefixes &= history <= self._last_history or not self.below_prefixes
             self._last_history = max(self._last_history, history)
             keys = [*self.unfound, *self._needing_values()]

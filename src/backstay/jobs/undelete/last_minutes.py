@@ -31,7 +31,9 @@ from backstay.text.values import span_text
 
 
 class LastMinutes:
-    """Saves the changes that exist only in the running etcd, for a command that reads `source`."""
+    """Saves the recent changes that so far exist only in the running etcd, before etcd can compact them. `source` is
+    the source that the current command reads.
+    """
 
     def __init__(self, caller: Caller, kube: KubeSettings, source: str, *, is_folder: bool) -> None:
         self._caller = caller
@@ -70,8 +72,10 @@ class LastMinutes:
         return revision is not None and reports.get(self._copy, ArchiveReport()).revision >= revision
 
     def secure(self, present: Present, kept: ExitStack) -> Path | None:
-        """Save etcd's recent changes. Return the path of a snapshot to read instead of the running etcd, or None if no
-        snapshot was taken. The snapshot remains available until `kept` is closed.
+        """Save etcd's recent changes, taking a snapshot if necessary.
+
+        If a snapshot was taken, return its path so that the caller can read it instead of the running etcd. Otherwise,
+        return None. The snapshot remains available until the exit stack `kept` is closed.
         """
         if self.catch_up(present) or self._caller.dry_run:
             return None
@@ -83,11 +87,11 @@ class LastMinutes:
         return snapshot
 
     def save_result(self, present: Present) -> None:
-        """Back up the repaired cluster, so that a later recovery from the newest backup does not lose the restored
-        objects again.
+        """Back up the cluster after objects have been restored, so that a later recovery from the newest backup does
+        not lose those objects again.
 
-        The change archive is brought up to date if there is one. Otherwise, a backup is only taken if the newest backup
-        is an extra backup.
+        If the cluster has a change archive, the archive is brought up to date instead. Without one, a backup is taken
+        only if the newest backup is an extra (unscheduled) backup.
         """
         if self._archived is not None:
             self.catch_up(present)
@@ -104,7 +108,9 @@ class LastMinutes:
             self._caller.reporter.note(f"the result has not been backed up yet: {self.why_unsaved}")
 
     def warn_of_expiry(self) -> None:
-        """Warn that the restore point exists only in etcd and suggest how to save it, unless the change archive will store it."""
+        """Warn that the data from before the incident exists only in etcd's revision history, and suggest a command
+        that saves it. No warning is needed if the change archive will store the data.
+        """
         caller = self._caller
         if self.why_unsaved:
             caller.reporter.note(f"etcd's revision history has not been saved: {self.why_unsaved}")

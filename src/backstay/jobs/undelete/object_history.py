@@ -56,7 +56,9 @@ class KeptVersion(NamedTuple):
     object: KubernetesObject | None
     deleted: Moments = Moments("", "")
     after_backup: tuple[str, int] | None = None
-    """For a version found in the changes after a backup, the backup's ID and a revision at which the version can be read."""
+    """Where to read this version if it was written after a backup: the ID of that backup, and a revision that contains
+    the version.
+    """
     copy: str = ""
     """The repository that contains this version, or "" if it is the repository with the newest data."""
     state: str = ""
@@ -133,7 +135,9 @@ def read_object_history(
 
 
 def report_omissions(period: Period, sources: Sources, source: str, reporter: Reporter) -> None:
-    """Report recent saved changes that could not be read, unless they were read from the running etcd instead."""
+    """Report recent changes that were saved but could not be read. The report is skipped if the same changes were read
+    from the running etcd.
+    """
     if period.until is None and not period.has_gaps:
         return
     if period.locked or period.problem or (sources.copies is not None and sources.copies.omissions):
@@ -142,8 +146,8 @@ def report_omissions(period: Period, sources: Sources, source: str, reporter: Re
 
 
 def merged(own: Sequence[KeptVersion], other: Sequence[KeptVersion]) -> Sequence[KeptVersion]:
-    """Merge the version lists from two repositories. Only versions since etcd was last restored are merged, because
-    revision numbers are reused after a restore.
+    """Merge the lists of an object's versions from two repositories. Revision numbers are reused after etcd is
+    restored, so only the versions written since the last restore are merged.
     """
     own_earlier, own_last = _split_at_restore(own)
     other_earlier, other_last = _split_at_restore(other)
@@ -277,10 +281,10 @@ class _HistoryReader:
             self._add(point, self._versions_in(objects, point.time, known))
 
     def _versions_in(self, objects: Objects, time: datetime, known: Collection[int] = ()) -> list[KeptVersion]:
-        """Return the versions in `objects` that are not in `known`.
+        """Return the object's versions that are stored in `objects`, skipping the revisions in `known`.
 
-        If the object is absent, return a synthetic deletion at the latest revision, because etcd may have compacted the
-        real one.
+        If no version is stored, etcd may have compacted the record of the object's deletion. A synthetic deletion at
+        the latest revision is returned in its place.
         """
         stored = [past for key in self._keys for past in objects.versions(key)]
         unknown = Moments("", _stamp(time))
@@ -341,8 +345,8 @@ class _HistoryReader:
         self._reached[history] = max(reached, last)
 
     def _history_of(self, point: Manifest) -> object:
-        """Return an identifier for the etcd history that a backup belongs to. A backup stored by `repair` inherits the
-        lineage of the lost backup that it replaces.
+        """Return an identifier for the etcd revision history that a backup belongs to. If `repair` stored the backup to
+        replace a lost one, it is treated as part of the lost backup's chain of backups (lineage).
         """
         return point.original[0], self._timeline.histories[point.id][1]
 
@@ -357,10 +361,10 @@ class _HistoryReader:
 
 
 def _in_order(histories: Sequence[Sequence[KeptVersion]]) -> list[KeptVersion]:
-    """Concatenate the versions from all etcd histories.
+    """Combine an object's versions from all etcd revision histories into one list.
 
-    The history of a restored etcd starts with versions that were already seen. Only the last of these is kept, because
-    it is the version that the restore brought back.
+    After etcd is restored, its new history starts with versions that are already in the list. These repeats are
+    dropped, except for the last one, which is the version that the restore brought back.
     """
     ordered: list[KeptVersion] = []
     for versions in histories:

@@ -43,11 +43,13 @@ class RecentLosses:
         self._own: WeakSet[Losses] = WeakSet()
 
     def after(self, backup: Losses, scope: Scope, compare: Comparison, until: int | None = None) -> Iterator[Loss]:
-        """Yield the losses (deleted or changed objects) since `backup`, newest first. `compare` finds them by comparing
-        a source with later data, and `until` is the revision of that later data, if known.
+        """Yield the objects that have been deleted or changed since `backup`, newest first.
 
-        If the running etcd contains a loss that contradicts `backup`, etcd has been restored. In that case, only etcd's
-        own history is used.
+        `compare` is a callback that finds such objects by comparing a source with later data. `until` is the revision
+        of that later data, if known.
+
+        If a deletion or change in the running etcd contradicts the backup, etcd must have been restored. Only etcd's
+        own history is then used.
         """
         if until is None and (live := self._contradicting(backup, scope)) is not None:
             own = Losses(live.objects, scope, is_recent=True)
@@ -69,22 +71,26 @@ class RecentLosses:
         yield from compare(backup)
 
     def within(self, losses: Losses, first: Revision, *, is_oldest: bool = False) -> Iterator[Loss]:
-        """Return the losses after revision `first`, excluding changes made by earlier restores."""
+        """Return the deletions and other object changes after revision `first`, excluding those made by earlier restores."""
         found = losses.after(first, is_oldest=is_oldest)
         return (loss for loss in found if loss.change is Change.CREATED or not self._was_replaced(loss.object))
 
     def is_abandoned(self, backup: Losses) -> bool:
-        """Check whether `after` has discarded `backup` in favour of etcd's own history. If so, older backups must not
-        be searched.
+        """Check whether the search (see `after`) has discarded `backup` because the running etcd's history contradicts
+        it. In that case, only etcd's own history is used, and older backups must not be searched.
         """
         return backup in self._abandoned
 
     def is_own(self, losses: Losses) -> bool:
-        """Check whether `losses` come from a restored etcd, whose revision numbers do not correspond to those in the backups."""
+        """Check whether `losses` were found in an etcd that has been restored. The revision numbers of such an etcd do
+        not correspond to the revision numbers in the backups.
+        """
         return losses in self._own
 
     def _contradicting(self, backup: Losses, scope: Scope) -> HistoryPart | None:
-        """Return etcd's history if it contains a loss in `scope` at a revision for which `backup` has different data."""
+        """Return the running etcd's revision history if it contradicts `backup`, or None. It contradicts the backup if
+        it shows that an object in `scope` was deleted or edited at a revision for which the backup has different data.
+        """
         live, saved = self._history.live, backup.objects
         if live is None or live.first > saved.revision or not is_same_etcd(saved, live.objects):
             return None
@@ -101,7 +107,9 @@ class RecentLosses:
         return None
 
     def _has_beginning(self, live: HistoryPart, scope: Scope) -> bool:
-        """Check that etcd has not compacted the start of its last incident, which can happen during a slow namespace deletion."""
+        """Check that etcd's history still contains the start of the most recent incident. If a namespace deletion is
+        slow, etcd may have compacted its first revisions.
+        """
         losses = Losses(live.objects, scope, is_recent=True)
         horizon = [Horizon(live.first, live.time)] if live.first > 1 else []
         try:
@@ -115,8 +123,8 @@ class RecentLosses:
         return backup in self._continued
 
     def source_of(self, loss: Loss) -> str:
-        """Return the source that contains the data just before `loss`: `live` or a snapshot saved by version 0.7.0.
-        Return "" if the loss is in a backup.
+        """Return the source from which to read the data as it was just before `loss`. This is `live` for the running
+        etcd, or a snapshot saved by backstay 0.7.0. Return "" if the loss was found in a backup.
         """
         if self.is_own(loss.losses):
             return self._parts[loss.losses].source
@@ -124,15 +132,21 @@ class RecentLosses:
         return "" if part is None else part.source
 
     def start_of(self, losses: Losses) -> Revision | None:
-        """Return the first revision of the recent history segment that `losses` came from, or None if they came from a backup."""
+        """Return the first revision of the segment of etcd's recent history in which `losses` were found. Return None
+        if they were found in a backup instead.
+        """
         return self._parts[losses].first if losses.is_recent else None
 
     def time_of(self, losses: Losses) -> datetime | None:
-        """Return the end time of the recent history segment that `losses` came from, or None if they came from a backup."""
+        """If `losses` were found in a segment of etcd's recent history, return the time at which that segment ends.
+        Return None if they were found in a backup.
+        """
         return self._parts[losses].time if losses.is_recent else None
 
     def lost_objects(self, deletions: Sequence[Loss], name: StateName) -> LostObjects | None:
-        """Return the deleted objects that already existed just before the earliest of `deletions`."""
+        """Return the objects that were removed by `deletions`. Objects that were created after the first of these
+        deletions are omitted.
+        """
         if not deletions:
             return None
         first = min(deletions, key=lambda loss: loss.revision)
@@ -152,7 +166,7 @@ class RecentLosses:
         """
         earlier = [accident for accident in found if accident.last.revision < chosen.revision]
         if not earlier:
-            return ()  # Return early, because `present_in` reads the keys of all namespaces.
+            return ()  # Skip the call to `present_in`, which would read the keys of all namespaces.
         in_chosen, seen, missing = present_in(chosen), set[bytes](), []
         for accident in earlier:
             deletions = [loss for key, loss in accident.deletions.items() if key not in seen]
@@ -168,7 +182,9 @@ class RecentLosses:
 
 
 def _is_saved(loss: Loss, saved: Objects) -> bool:
-    """Check whether `saved` and etcd have the same versions of the object immediately before and after `loss`."""
+    """Check whether the saved data already covers `loss`. It does if it has the same versions of the object as etcd,
+    both immediately before and immediately after the loss.
+    """
     if loss.revision < saved.source.compact_revision:
         return False
     key, etcd = loss.object.key, loss.losses.objects.source

@@ -12,20 +12,22 @@ from backstay.text.values import Revision
 
 
 class Relevance:
-    """Tracks whether a search has found a relevant loss.
+    """Tracks whether a search through the revision history has found a relevant loss of an object.
 
-    Once the search has `sought` keys, a loss is relevant only if it affects one of them. Until then, every loss in the
-    search scope is relevant.
+    `sought` returns the keys that the search is looking for. While there are none, every loss in the search scope is
+    relevant. Once there are some, only losses of those keys are relevant.
     """
 
     def __init__(self, sought: Callable[[], Collection[bytes]]) -> None:
         self._sought = sought
         self._met: Collection[bytes] | None = None
-        """The keys that were being searched for when the last relevant loss was found."""
+        """The keys that the search was looking for when it last found a relevant deletion or change."""
 
     def noting(self, found: Iterable[Loss | Horizon]) -> Iterator[Loss | Horizon]:
-        """Yield every loss in `found`. Relevance is evaluated after each yield, because the caller may change the
-        sought keys in between.
+        """Yield every item of `found`, and note when one of them is a relevant deletion or edit.
+
+        An item is checked only after it has been yielded, because the caller may change which keys it is searching for
+        in the meantime.
         """
         for loss in found:
             yield loss
@@ -33,8 +35,10 @@ class Relevance:
                 self._met = self._sought()
 
     def unless_irrelevant(self, found: Iterator[Loss], losses: Losses, first: Revision) -> Iterator[Loss]:
-        """Yield from `found` as long as a relevant loss has been seen or is still to come. `found` contains the entries
-        of `losses` since revision `first`.
+        """Yield the losses in `found`, but stop early if no relevant loss has been seen and none of the remaining
+        losses is relevant.
+
+        `found` iterates over the entries of `losses` since revision `first`.
         """
         last = losses.objects.revision
         while self._has_met or self._has_relevant(losses, first, last):

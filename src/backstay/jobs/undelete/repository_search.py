@@ -80,22 +80,26 @@ class StateSearch:
         self.has_unread_changes = has_unread_changes
         """Whether the change archive contains unreadable changes after `newest`."""
         self._skipped = skipped
-        """The extra backups that were omitted from `timeline` because they cannot be decrypted."""
+        """The extra (unscheduled) backups that cannot be decrypted and were therefore omitted from `timeline`."""
         self._history, self._recent = history, RecentLosses(history)
         self._repository, self._timeline, self._newest, self._read = repository, timeline, newest, read
         self._extra = extra_backups(repository, timeline.points)
         self._ends: WeakKeyDictionary[Losses, State] = WeakKeyDictionary()
         self._starts: WeakKeyDictionary[Losses, Revision] = WeakKeyDictionary()
         self._sought: Collection[bytes] = ()
-        """The keys whose earlier losses are still relevant. Set once the most recent incident has been found."""
+        """The etcd keys for which earlier deletions and edits still need to be found. This is set once the most recent
+        incident has been found.
+        """
 
     def newest(self) -> WholeState:
-        """Return the repository's newest restore point, skipping any trailing extra backups where possible."""
+        """Return the repository's newest restore point. If the most recent backups are extra (unscheduled) backups,
+        return the restore point before them where possible.
+        """
         return self._unless_archive_is_locked(self._newest_readable())
 
     def choose(self, scope: Scope, present: Present) -> StateChoice:
-        """Select the restore point before the last incident that affected the objects to overwrite, or else before the
-        last incident in `scope`.
+        """Select the restore point to restore from. It is the one before the last incident that affected the objects to
+        be overwritten. If there is no such incident, the last incident in `scope` is used.
         """
         self._sought = ()
         try:
@@ -117,11 +121,12 @@ class StateSearch:
         return replace(choice, is_after_last_backup=is_in_last and has_passed_it, reaches_present=reaches_present)
 
     def choose_for_comparison(self, scope: Scope, present: Present) -> StateChoice:
-        """Like `choose`, but if nothing was deleted, select a restore point that is old enough to show what was changed
-        or created.
+        """Select the restore point to compare the cluster with. If something was deleted, this is the same as `choose`.
+        Otherwise, the restore point must be old enough to show what was changed or created:
 
-        This is the last backup if it precedes the last edit, or otherwise the restore point just before that edit. If
-        there were no edits, it is the oldest backup searched.
+        * If the last backup was taken before the last edit, use that backup.
+        * If it was taken after the last edit, use the restore point just before the edit.
+        * If there were no edits, use the oldest backup searched.
         """
         choice = self.choose(scope, present)
         if choice.accident is not None:
@@ -136,8 +141,10 @@ class StateSearch:
         return replace(choice, likely=state, read_since=backup.time)
 
     def choose_for_copy(self, scope: Scope, present: Present) -> StateChoice:
-        """Like `choose`, but stop at the newest saved restore point if it contains `scope`, because copying a namespace
-        should not undo old deletions.
+        """Select the restore point from which to copy a namespace.
+
+        This works like `choose`, but does not search further back if the newest saved restore point contains the
+        objects in `scope`. Copying a namespace should not bring back objects that were deleted long ago.
         """
         if not self._open(self._newest_regular, scope).has_scope():
             return self.choose(scope, present)
@@ -166,8 +173,10 @@ class StateSearch:
 
     @cached_property
     def _newest_regular(self) -> State:
-        """The newest restore point before any trailing extra backups. It does not go back past an undecryptable backup
-        or a history break.
+        """The newest restore point, ignoring any extra (unscheduled) backups at the end of the timeline.
+
+        The search backwards stops early if the next older backup cannot be decrypted, or if there is a history break
+        between the two backups.
         """
         state = self._newest
         for older in reversed(self._timeline.points[:-1]):
@@ -185,7 +194,9 @@ class StateSearch:
         return takewhile(lambda loss: isinstance(loss, Horizon) or not self.backups_since(loss), losses)
 
     def _last_gap(self, newest: Losses) -> Gap | None:
-        """Return the period after `_newest_regular` for which changes may be missing, or None."""
+        """Return the period for which changes may be missing from the repository, or None if there is none. Only the
+        time since the newest regular restore point (see `_newest_regular`) is considered.
+        """
         points = self._timeline.points
         start = self._newest_regular.point
         extras = pairwise(points[points.index(start) :]) if newest.is_extra else ()
@@ -202,7 +213,9 @@ class StateSearch:
         return state
 
     def _unless_skipped(self, state: WholeState) -> None:
-        """Raise `KeyUnavailable` if a skipped, undecryptable backup may contain a better restore point."""
+        """Raise `KeyUnavailable` if the search skipped a later backup because it could not be decrypted. That backup
+        may contain a better restore point.
+        """
         if self._skipped and self._skipped[-1].time > state.backup_time:
             raise key_needed(self._repository, self._skipped[-1], "read a later extra backup", at=state.at)
 
@@ -265,10 +278,10 @@ class StateSearch:
     def _passed_over(
         self, accident: Accident, newest: Losses, scope: Scope, present: Present
     ) -> tuple[LostObjects, ...]:
-        """Return the objects still missing from earlier incidents.
+        """Return the objects that were deleted in earlier incidents and are still missing.
 
-        The search goes back to the newest backup, or to the backup before an earlier deletion that `status` still warns
-        about.
+        The search normally goes back as far as the newest backup. If `status` still warns about an earlier deletion, it
+        goes back to the backup before that deletion.
         """
         repository, timeline = self._repository, self._timeline
         holds = (hold for hold in open_breaks(repository) if hold.is_for_deletion)
@@ -288,8 +301,10 @@ class StateSearch:
         )
 
     def _with_earlier_deletions(self, choice: StateChoice, last: Accident, earlier: Iterator[Accident]) -> StateChoice:
-        """Add to `choice` the restore point before each earlier incident that deleted a different version of an object
-        in `last`.
+        """Offer alternative restore points for objects that were deleted more than once.
+
+        An object that the incident `last` deleted may also have been deleted by an earlier incident, when its content
+        was different. The restore point before each such incident is added to `choice`.
         """
         versions = {key: [loss] for key, loss in last.deletions.items()}
         self._sought = versions.keys()
@@ -316,8 +331,10 @@ class StateSearch:
         return choice
 
     def _backup_within(self, accident: Accident) -> WholeState | None:
-        """Return the backup, if any, that was taken after the incident began but before it affected any object that the
-        user wants to overwrite. That backup may be the restore point that the user wants.
+        """Return a backup that was taken during the incident and may be the restore point that the user wants, or None.
+
+        The backup must have been taken after the incident began, but before the incident affected any of the objects
+        that the user wants to overwrite.
         """
         begin, hit = accident.first, accident.first_overwritten
         point = self._ends[hit.losses].point
@@ -326,10 +343,10 @@ class StateSearch:
         return WholeState(at=point.id, time=None, backup_time=point.time, accident=str(Accident(hit)))
 
     def _earlier_changes(self, accident: Accident) -> EarlierChanges | None:
-        """Return the changes just before an incident that may be part of it.
+        """Return the changes made just before an incident that may already have been part of it.
 
-        A restore point in the revision history may fall in the middle of a faulty change, whereas a backup is assumed
-        to be good.
+        A restore point taken from the revision history may fall in the middle of a faulty change. A restore point that
+        is itself a backup is assumed to be good.
         """
         losses, revision = accident.first.losses, accident.first.revision
         end = self._ends[losses]
@@ -407,8 +424,8 @@ class StateSearch:
         return name_within(end, self._timeline.facts(end.point).revision, revision)
 
     def _losses(self, losses: Losses, scope: Scope, present: Present) -> Iterator[Loss | Horizon]:
-        """Return the readable losses that may be relevant, newest first. Losses from a backup's revision history do not
-        have timestamps.
+        """Return the deletions and edits that can be read and may be relevant to the search, newest first. Those found
+        in a backup's revision history do not have timestamps.
         """
         relevance = Relevance(lambda: self._sought)
         return relevance.noting(self._read_losses(losses, scope, present, relevance))
@@ -436,15 +453,17 @@ class StateSearch:
                     yield from self._after_end(losses, scope, partial(Losses.until, later=later.at(first)), first)
 
     def _after_end(self, stored: Losses, scope: Scope, compare: Comparison, until: int | None = None) -> Iterator[Loss]:
-        """Yield the losses between a restore point in the repository and a later one, using `RecentLosses.after`."""
+        """Yield the objects that were deleted or changed between a restore point in the repository and a later restore
+        point. See `RecentLosses.after`.
+        """
         end = self._ends[stored]
         for loss in self._recent.after(stored, scope, compare, until):
             self._ends.setdefault(loss.losses, State(end.point))
             yield loss._replace(time=end.time or end.point.time) if loss.losses is stored else loss
 
     def _may_differ(self, older: State, end: State, gap: int) -> bool:
-        """Check whether `older` may contain objects that are missing from the history of `end`, which starts `gap`
-        revisions later.
+        """Check whether the restore point `older` may contain objects that are missing from the revision history of the
+        later restore point `end`. That history starts `gap` revisions after `older`.
         """
         if gap > 0 or not self._timeline.continues(older.point, end.point):
             return True
@@ -459,8 +478,8 @@ class StateSearch:
         return points[:count]
 
     def _down_to_horizon(self, losses: Losses, point: Manifest, first: Revision) -> Iterator[Loss | Horizon]:
-        """Yield the losses in the history of the oldest readable backup, with timestamps from the archive window that
-        precedes it.
+        """Yield the deletions and edits in the revision history of the oldest readable backup. Their timestamps come
+        from the part of the change archive that leads up to that backup.
         """
         timeline, behind = self._timeline, self._behind_horizon
         windows = (window for older in reversed(behind) if timeline.has_archive for window in timeline.after(older))
@@ -468,7 +487,9 @@ class StateSearch:
         for loss in self._recent.within(losses, first):
             yield _timed(loss, window if window is not None and loss.revision >= window.start else None)
         if first == 1 and of_other_history((point,), behind, point) is None:
-            return  # etcd was never compacted, so the undecryptable backups do not contain any additional history.
+            # etcd has never been compacted, so its whole history has been searched. The backups that cannot be
+            # decrypted would add nothing.
+            return
         if window is None:
             time = max(filter(None, (behind[-1].time, timeline.last_archived(behind[-1]))))
         else:
@@ -481,10 +502,10 @@ class StateSearch:
         return losses
 
     def _intervals(self, newest: Losses, scope: Scope) -> Iterator[tuple[State, State | None]]:
-        """Yield pairs of consecutive restore points, newest first. The points are the backups and the ends of the
-        archive windows between them.
+        """Yield pairs of consecutive restore points, newest first. The restore points used are the backups and the end
+        of each archived period between them.
 
-        Opening a restore point is slow, so intervals without changes in `scope` are skipped.
+        Opening a restore point is slow, so a pair is skipped if nothing in `scope` changed between its two points.
         """
         timeline = self._timeline
         if self._newest.window is not None:
@@ -504,7 +525,8 @@ class StateSearch:
                 )
                 and (self._has_all_changes(older, newer) or not self._window_ends(older))
             )
-            # Search one more interval, because an incident may have begun outside the scope just before the backup.
+            # Skip an interval between backups only if neither it nor the following one has relevant changes. An
+            # incident may have begun just before a backup, with objects that are outside the search scope.
             if not (is_quiet and was_quiet):
                 yield from pairwise((State(newer), *self._window_ends(older), State(older)))
             was_quiet, oldest = is_quiet, older
@@ -523,8 +545,8 @@ class StateSearch:
         return [State.within(window, window.end) for window in newest_first if window.end > window.start]
 
     def _first_own(self, end: State, objects: Objects, older: State | None) -> Revision:
-        """Return the oldest revision of `objects` to search. Earlier changes are found by searching the previous
-        restore point, `older`.
+        """Return the oldest revision to search in this restore point (`objects`). Earlier revisions are covered by the
+        search of the previous restore point, `older`.
         """
         if end.window is not None:
             return Revision(end.window.start)
@@ -583,10 +605,10 @@ def state_search(
 
 
 def _locked_extras(repository: Repository, timeline: Timeline) -> list[Manifest]:
-    """Return the extra backups that the search can skip because they cannot be decrypted. Only the extra backups at the
-    end of the timeline are considered, and only after the first readable one.
+    """Return the extra (unscheduled) backups that cannot be decrypted and that the search may skip. A backup qualifies
+    only if it is in the final series of consecutive extra backups and follows a readable backup in that series.
 
-    The list is empty if the repository has a change archive, because the archive requires every backup.
+    The list is empty if the repository has a change archive, because reading the archive requires every backup.
     """
     extra = extra_backups(repository, timeline.points)
     last = list(takewhile(lambda point: point.id in extra, reversed(timeline.points)))
@@ -607,5 +629,7 @@ def _up_to_horizon(found: Iterator[Accident]) -> Iterator[Accident]:
 
 
 def _timed(loss: Loss, window: Window | None) -> Loss:
-    """Return `loss` with its timestamp taken from the archive `window`, or without a timestamp if `window` is None."""
+    """Return a copy of `loss` with its time looked up in `window`, the part of the change archive that covers it. If
+    `window` is None, the copy has no time.
+    """
     return loss._replace(time=State.within(window, loss.revision + 1).time if window is not None else None)

@@ -78,7 +78,7 @@ class RestoreRequest:
 
     @property
     def scope(self) -> Scope:
-        """The objects whose most recent incident determines the restore point."""
+        """The objects used to choose the restore point, which depends on the most recent incident that affected them."""
         if self.to_namespace is not None:
             return Scope(namespace=self.namespace)
         return Scope(
@@ -119,7 +119,7 @@ class RestoreRequest:
 
     @property
     def copy_options(self) -> Command:
-        """The options that make another restore write to the same namespace copy."""
+        """The `-n` and `--to-namespace` options that make a follow-up restore write to the same target namespace as this one."""
         if self.namespace and self.to_namespace:
             return fragment(" -n {} --to-namespace {}", self.namespace, self.to_namespace)
         return NO_COMMAND

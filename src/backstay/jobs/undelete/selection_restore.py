@@ -1,5 +1,5 @@
-"""Restores one selection of objects from one restore point. A job uses a second selection if the incident affected more
-objects than the user specified.
+"""Restores one set of selected objects from one restore point. If the incident affected more objects than the user
+specified, the restore job creates a second selection.
 """
 
 from collections.abc import Iterable
@@ -26,8 +26,11 @@ _WAIT_FOR_FINALIZERS = "30s"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OpenState:
-    """An open restore point: its `objects`, the `later` objects for `--missing-in`, and its `name` for use in suggested
-    commands.
+    """A restore point that has been opened for reading.
+
+    * `objects`: its Kubernetes objects.
+    * `later`: the objects of the later state that `--missing-in` selects.
+    * `name`: how suggested commands refer to the restore point.
     """
 
     objects: Objects
@@ -37,8 +40,8 @@ class OpenState:
 
 
 class SelectionRestore:
-    """The selection in `request`, resolved against the restore point `state`. Errors from `chosen` and `copy_namespace`
-    are propagated.
+    """The objects that `request` asks to restore, looked up in the restore point `state`. The constructor propagates
+    errors from `chosen()` and `copy_namespace()`.
     """
 
     def __init__(
@@ -58,8 +61,8 @@ class SelectionRestore:
         replaceable = {key: objects.layout.identify(key) for key in replaced(request.replace, objects, namespace)[0]}
         self.named_for_replacement = self._references(single.union(replaceable))
         self.replaceable = [identity for identity in replaceable.values() if identity]
-        # Most objects can be replaced with an update. For a namespace or CRD, `--replace` applies to the finalizers of
-        # the objects that it contains.
+        # For most kinds, `--replace` can be done by updating the object. Namespaces and CRDs are the exception: for
+        # them, the option applies to the finalizers of the objects that they contain.
         single |= {key for key, identity in replaceable.items() if identity and identity.kind not in CONTAINERS}
         refuse_excluded(excluded, objects, named.resources, named.keys | single)
         types = () if named.keys or "all" in request.words else named.resources

@@ -1,7 +1,8 @@
-"""Lists the namespaces and CRDs deleted from the cluster whose backups the user has specified.
+"""Lists the namespaces and CRDs that have been deleted from a cluster. The user selects the cluster by specifying its
+backups.
 
-The host that takes the backups records these deletions. Other hosts compare the last week's backups with etcd, which
-requires the decryption key.
+The host that takes the backups keeps a log of these deletions. Other hosts find them by comparing the last week's
+backups with etcd, which requires the decryption key.
 """
 
 import os
@@ -35,8 +36,8 @@ OpenBackup = Callable[[str], AbstractContextManager[Objects]]
 
 
 def deletions_of(source: str, sources: Sources, live: Objects, open_backup: OpenBackup) -> DeletionSummary | None:
-    """Summarise the deletions up to the current data in `live`. Return None for a snapshot directory that this host
-    does not write to. Storage errors are propagated.
+    """Summarise the deletions between the backups in `source` and the running cluster (`live`). Return None if the
+    source is a snapshot directory that this host does not write to. Storage errors are propagated.
     """
     if (configuration := sources.access.find_configuration()) is not None:
         named = (cluster for cluster in configuration.clusters.values() if sources.cluster in ("", cluster.name))

@@ -57,13 +57,15 @@ class ChosenState:
     gap: Gap | None = None
     """The period for which changes may be missing."""
     whole_accident: LostObjects | None = None
-    """The objects deleted by the incident that follows this restore point, regardless of scope. None if no history
-    covers the incident.
+    """All objects deleted by the incident after this restore point, including objects that the user did not select.
+    None if no available revision history covers the incident.
     """
     reach: Reach | None = None
-    """The extent of the incident that follows this restore point, or None if no incident was found."""
+    """The objects that were edited by the incident after this restore point, and when that incident ended. None if no
+    incident was found.
+    """
     revoked: frozenset[Reference] = frozenset()
-    """The access-granting objects that were deleted just before the incident, presumably on purpose."""
+    """The objects that granted access and were deleted just before the incident, presumably to revoke that access."""
     period: str = ""
     """A description of the period that was searched."""
     is_certain: bool = False
@@ -73,8 +75,8 @@ class ChosenState:
 class StateFinder:
     """Selects a restore point in `source`.
 
-    `cluster_options` are the options that a suggested `kube restore` needs to connect to the same cluster.
-    `copy_options` are `-n` and `--to-namespace` when copying a namespace.
+    `cluster_options` are the connection options to add to a suggested `kube restore` command so that it reaches the
+    same cluster. If a namespace is being copied, `copy_options` contains the `-n` and `--to-namespace` options.
     """
 
     def __init__(
@@ -112,7 +114,9 @@ class StateFinder:
             return self._use(copy, search.newest())
 
     def for_comparison(self, scope: Scope, present: Present) -> ChosenState:
-        """Return the restore point before the last incident in `scope`, for a command that does not modify the cluster."""
+        """Return the restore point before the last incident in `scope`. This method is for commands that only compare
+        data and do not modify the cluster.
+        """
         self._last_minutes.catch_up(present)
         answer = self._choose(present, lambda search: search.choose_for_comparison(scope, present))
         _warn_of_other_states(answer.choice, self._caller.reporter)
@@ -120,8 +124,8 @@ class StateFinder:
 
     @contextmanager
     def for_restore(self, scope: Scope, present: Present, selection: Command) -> Iterator[ChosenState]:
-        """Yield the restore point before the last incident in `scope`, unless the user has specified one. Raises
-        `SourceUnclear` if there are several candidates and the user cannot be prompted.
+        """Yield the restore point that the user specified or, by default, the one before the last incident in `scope`.
+        Raises `SourceUnclear` if there are several candidates and the user cannot be prompted to choose.
 
         `selection` contains the command-line arguments that select the objects.
         """
@@ -145,8 +149,10 @@ class StateFinder:
             yield self._with_accident_after(self.as_typed(), scope, present, choose)
 
     def refuse_doubtful(self, chosen: ChosenState) -> None:
-        """Raise `SourceUnclear` in non-interactive mode if an unreadable repository may have a better restore point.
-        This does not apply to a dry run, or if the user has specified the restore point.
+        """Raise `SourceUnclear` if a repository could not be read and may have a better restore point than the chosen
+        one.
+
+        The check is skipped in interactive mode, in a dry run, and if the user has specified the restore point.
         """
         copies = self.kube.sources.copies
         if copies is None or not copies.omissions or chosen.is_certain:
@@ -166,14 +172,17 @@ class StateFinder:
         )
 
     def save_result(self, present: Present) -> None:
-        """Back up the repaired cluster if the newest backup would otherwise be missing the restored objects."""
+        """Back up the cluster after the restore if necessary, so that a later recovery from the newest backup does not
+        lose the restored objects again.
+        """
         self._last_minutes.save_result(present)
 
     def _with_accident_after(self, typed: ChosenState, scope: Scope, present: Present, choose: Choose) -> ChosenState:
-        """Look up the incident that followed a restore point specified by the user, and attach its details.
+        """Find the incident that happened after the restore point that the user specified, and add its details to the
+        result.
 
-        Suggested commands include `--at`, and a user who runs one should still be offered a restore of the whole
-        incident.
+        The commands that backstay suggests specify a restore point with `--at`. A user who runs such a command should
+        still be offered a restore of everything that the incident affected.
         """
         at = self.kube.sources.at
         if self._copy_options:
@@ -197,14 +206,15 @@ class StateFinder:
             if state.accident and _is_state_before(state, at):
                 typed = replace(typed, revoked=state.revoked)
                 break
-        # Compare revisions, because the restore point gets a different name once a later backup includes it.
+        # Compare revisions instead of `--at` values, because the value for a restore point changes once a later backup
+        # includes it.
         if choice.accident is None or not names_revision(at) or not is_same_revision(choice.likely.at, at):
             return typed
         return replace(typed, whole_accident=choice.likely.whole_accident, reach=choice.accident.reach)
 
     def _revoked_in_source(self, scope: Scope) -> frozenset[Reference]:
-        """Return the access-granting objects that were deleted after the selected revision. This applies if the source
-        is a snapshot file or the running etcd.
+        """Return the objects that granted access and were deleted after the selected revision. This lookup is used when
+        the source is a snapshot file or the running etcd.
         """
         at = self.kube.sources.at
         revision = self.kube.revision or (int(at) if at.isdecimal() else 0)
@@ -214,7 +224,8 @@ class StateFinder:
         try:
             with whole.open(self._source, SilentReporter()) as objects, self._caller.reporter.waiting(_SEARCHING):
                 return revoked_after(Losses(objects, scope), Revision(revision))
-        except errors.BackstayError as problem:  # An unreadable revision is reported when the restore point is opened.
+        except errors.BackstayError as problem:
+            # Do not fail here. If the revision is unreadable, that is reported when the restore point is opened.
             log_detail(f"cannot determine what was deleted or changed after this restore point: {problem.what}")
             return frozenset()
 
@@ -279,7 +290,8 @@ class StateFinder:
 
         incomplete: set[str] = set()
         copies = copies_of(self._source, self.kube.sources)
-        # Copying a namespace should not undo an old deletion that only another repository has recorded.
+        # When copying a namespace, search only the first repository. Otherwise, the copy could bring back objects from
+        # an old deletion that only another repository has recorded.
         if self._copy_options:
             copies = copies[:1]
         try:
@@ -366,7 +378,9 @@ class StateFinder:
 
 
 def _with_bindings_apart(lost: LostObjects) -> list[LostObjects]:
-    """Split `lost` so that the command for its ordinary objects does not also restore role bindings or webhook configurations."""
+    """Split the lost objects into two groups if necessary, so that the command for the ordinary objects does not also
+    restore role bindings or webhook configurations.
+    """
     ordinary = [obj for obj in lost.objects if not requires_name(obj.identity)]
     apart = set(uncovered(lost.objects, ordinary))
     if not (ordinary and apart):
@@ -378,7 +392,9 @@ def _with_bindings_apart(lost: LostObjects) -> list[LostObjects]:
 
 
 def _is_state_before(state: WholeState, at: str) -> bool:
-    """Check whether `at` selects `state` or the restore point before the first deletion of the same incident."""
+    """Check whether the --at value `at` selects a restore point from before the incident. This is either `state` or the
+    restore point before the incident's first deletion.
+    """
     names = (state.at, state.whole_accident.at if state.whole_accident else "")
     return any(is_same_revision(name, at) for name in names if name)
 
@@ -396,7 +412,9 @@ def _gap_text(gap: Gap, now: datetime) -> str:
 
 
 def _warn_of_other_states(choice: StateChoice, reporting: Reporter) -> None:
-    """Warn about alternative restore points. Used by read-only commands, which do not need to prompt."""
+    """Warn that other restore points could also be the intended one. Read-only commands use this warning instead of
+    prompting the user to choose.
+    """
     _warn_if_unsearched(choice, reporting)
     if choice.deleted_twice is not None:
         lines = map(_describe, choice.alternatives)

@@ -1,8 +1,9 @@
-"""Builds a stable reference to the restore point that a command has read, which remains valid after later backups and
-deletions.
+"""Builds a stable reference to the restore point that a command has read. The reference remains valid after later
+backups and deletions.
 
-Without `--at`, a repeated command searches again, and `latest` or `yesterday` may resolve differently. A user who had
-just deleted an object on our advice would get that same object back.
+A repeated command needs this reference to read the same data. Without `--at`, it would search for a restore point
+again, and `latest` or `yesterday` may resolve differently by then. For example, a user who had just deleted an object
+on backstay's advice would get that same object back.
 """
 
 from collections.abc import Iterator
@@ -19,8 +20,11 @@ lazy from backstay.kube.objects import Objects
 
 
 class StateRead:
-    """A stable reference to the restore point `objects` in `source`. `kube` contains the options as the user entered
-    them, and `at` is the selected restore point.
+    """A reference to the restore point that was read from `source`, which continues to identify the same restore point
+    later.
+
+    `objects` is its content and `at` is the `--at` value that was selected. `kube` contains the options as the user
+    entered them.
     """
 
     def __init__(self, caller: Caller, source: str, objects: Objects, kube: KubeSettings, at: str) -> None:
@@ -78,7 +82,9 @@ class StateRead:
 
 
 def _is_whole_command(next_step: str) -> bool:
-    """Check whether the advice consists of a complete command with `--replace`, which already specifies the restore point."""
+    """Check whether the suggested next step is a complete command with `--replace`. Such a command already specifies
+    the restore point.
+    """
     pieces = next_step.pieces if isinstance(next_step, Sentence) else ()
     return "\n" not in next_step and any(
         isinstance(piece, Command) and "--replace" in piece.option_names for piece in pieces

@@ -37,8 +37,8 @@ def undo_command(plan: Plan, file: Path, cluster_options: Command) -> Command:
 def earlier_undos(
     plan: Plan, named: Container[Reference], living: Living, directory: Path, cluster_options: Command
 ) -> Iterator[EarlierUndo]:
-    """Yield undo commands for the objects specified with `--replace` or `--overwrite` that an earlier restore has
-    already replaced.
+    """Yield the commands that undo earlier restores. Only objects that the user specified with `--replace` or
+    `--overwrite`, and that an earlier restore has already replaced, are considered.
     """
     present = {obstacle.reference for obstacle in plan.obstacles}
     steps = [step for step in plan.steps if step.reference in named and step.reference not in present]
@@ -58,7 +58,9 @@ def earlier_undos(
 
 
 def _is_displaced(saved: JsonObject | None, step: Step) -> bool:
-    """Check whether `saved` was created after the object in the backup and has since been deleted or overwritten."""
+    """Check whether a newer object of the same name has been deleted or overwritten. `saved` is a copy of that object,
+    which must have been created after the object in the backup.
+    """
     stored = step.stored
     created = text(saved, "metadata", "creationTimestamp")
     is_newer = _uid(saved) not in ("", _uid(stored)) and created >= text(stored, "metadata", "creationTimestamp")

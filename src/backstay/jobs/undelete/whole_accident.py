@@ -1,8 +1,8 @@
-"""Extends a restore request to the deleted objects that the selected objects refer to. Without them, a Kubernetes
-operator would create empty replacements.
+"""Extends a restore request to include the deleted objects that the selected objects refer to. If these were not
+restored, a Kubernetes operator would create empty replacements.
 
-The extended request is an ordinary request, so the interactive plan matches the command that is printed in
-non-interactive mode.
+The result is an ordinary request that could also be given on the command line. The plan shown interactively therefore
+matches the command that is printed in non-interactive mode.
 """
 
 from collections.abc import Sequence
@@ -21,10 +21,11 @@ from backstay.kube.values import Identity, KubernetesObject
 
 
 def may_widen(request: RestoreRequest) -> bool:
-    """Check whether the request may be extended to related objects.
+    """Check whether a restore request may be extended to related objects.
 
-    `--prune` and `--patch` would affect objects that the user has not seen. `--into-other-cluster`, `--to-namespace`
-    and `--missing-in` do not recover from an incident.
+    It may not with `--prune` or `--patch`, which would then affect objects that the user has not seen. Nor may it with
+    `--into-other-cluster`, `--to-namespace` or `--missing-in`, because these options are not used to recover from an
+    incident.
     """
     is_elsewhere = request.into_other_cluster or request.to_namespace is not None or request.missing_in is not None
     return not (is_elsewhere or request.prune or request.patch_files)
@@ -33,13 +34,14 @@ def may_widen(request: RestoreRequest) -> bool:
 def widened(
     request: RestoreRequest, plan: Plan, outside: Sequence[KubernetesObject], replaceable: Sequence[Identity]
 ) -> RestoreRequest:
-    """Return `request` extended with the objects in `outside`.
+    """Extend a restore request to include the objects in `outside`, and return the new request.
 
-    The result has no `-n`, so `--overwrite` and `--replace` list exactly the objects that they applied to in `plan`.
+    The new request is not limited to a namespace with `-n`. To keep `--overwrite` and `--replace` from affecting more
+    objects, it lists exactly the objects that these options applied to in `plan`.
     """
     unfinished = _open_steps(plan)
-    # Naming an object would make the restore write it instead of leaving it to its controller. Dependencies are
-    # included automatically.
+    # Do not list objects that a controller should recreate, because the restore writes every object that is specified
+    # by name. Dependencies need not be listed, because they are included automatically.
     own = (step for step in unfinished if not step.is_dependency and (step.creator is Creator.NOBODY or step.is_named))
     names = [full_name_of(step.identity) for step in own]
     if unfinished and request.namespace is not None and not (request.words or request.selector):
@@ -63,17 +65,23 @@ def has_all(state: Objects, objects: Sequence[KubernetesObject]) -> bool:
 
 
 def steps_beyond(named: Plan, whole: Plan) -> list[Step]:
-    """Return the steps of `whole` that write or conflict with objects that are not in the plan `named`."""
+    """Return the extra steps needed to undo the whole incident, beyond restoring the objects that the user specified.
+
+    `whole` is the plan for the whole incident, and `named` is the plan for the specified objects. Only steps that write
+    an object or report a conflict are returned.
+    """
     planned = {step.reference for step in named.steps}
     differing = (step for step in whole.steps if step.action.writes or step.action is Action.CONFLICT)
     return [step for step in differing if step.reference not in planned and not step.is_later_work]
 
 
 def covers(whole: Plan, named: Plan) -> bool:
-    """Check whether `whole` would restore the same version of every object that is still pending in `named`. Objects
-    that a controller would recreate are ignored.
+    """Check whether the plan for the whole incident (`whole`) can replace the plan for the objects that the user
+    specified (`named`).
 
-    `whole` may use an earlier restore point, which may not contain the latest versions.
+    It can if it restores the same version of every object that is still pending in the user's plan. This is not
+    guaranteed, because it may use an earlier restore point that does not contain the latest versions. Objects that a
+    controller would recreate are ignored.
     """
     planned = {step.reference: step for step in whole.steps}
     for step in _open_steps(named):
@@ -86,7 +94,9 @@ def covers(whole: Plan, named: Plan) -> bool:
 
 
 def _open_steps(plan: Plan) -> list[Step]:
-    """Return the steps for objects that have not been restored yet: pending writes, conflicts and blocked objects."""
+    """Return the plan's steps for the objects that have not been restored yet, because the write is still pending, the
+    object has a conflict or something blocks it.
+    """
     in_the_way = {obstacle.reference for obstacle in plan.obstacles if not obstacle.is_gone}
     return [
         step

@@ -44,7 +44,9 @@ class Login:
             return self._age, self._token, self._context
 
     def renew(self, refused: int) -> bool:
-        """Refresh the credentials after the server has rejected generation `refused`. Return False if they cannot be refreshed."""
+        """Refresh the credentials after the server has rejected them. `refused` is the generation number of the
+        rejected credentials, so that they are refreshed only once. Return False if they cannot be refreshed.
+        """
         with self._lock:
             if refused == self._age:
                 if self._access.plugin is None and not self._access.token_file:

@@ -126,10 +126,10 @@ def read_access(
 
 
 def kubeconfig_to_name(environment: Mapping[str, str], root: Path) -> Path | None:
-    """Return the `--kubeconfig` value for reaching the cluster from a shell in which KUBECONFIG is not set. This is the
-    file that KUBECONFIG currently specifies, or else kubeadm's admin.conf.
+    """Return the kubeconfig file to pass with `--kubeconfig`, so that a command reaches the cluster even from a shell
+    without KUBECONFIG. This is the file that KUBECONFIG currently specifies, or otherwise kubeadm's admin.conf.
 
-    Return None if the default `~/.kube/config` is used or there is not exactly one file.
+    Return None if the default `~/.kube/config` is in use, or if there is no kubeconfig file or more than one.
     """
     try:
         files = _usual_files(environment, root)

@@ -151,7 +151,9 @@ def rewrite_command(resource: str) -> str:
 
 
 def _is_written_by(writers: tuple[str, ...], label: str) -> bool:
-    """Check whether a value's `label` matches the current write key. All keys of a KMS provider share one label."""
+    """Check whether a value was encrypted with the key that is currently used for writes, by comparing their labels.
+    The keys of one KMS provider are indistinguishable, because they all have the same label.
+    """
     return bool(writers) and writers[0] == label
 
 

@@ -1,6 +1,7 @@
-"""Audits a source by checking each object once, followed by the older revisions of resources that should be encrypted.
+"""Audits the Kubernetes objects in a source. Each object is checked once. Older revisions are then checked too, but
+only for resources that should be encrypted.
 
-audited(objects, Terms(...)) -> findings, in the order of the checks
+`audited(objects, Terms(...))` produces the findings in the order of the checks.
 """
 
 from backstay import errors

@@ -29,7 +29,9 @@ class Tally:
 
 
 class Tallies:
-    """A collection of tallies keyed by subject, in insertion order."""
+    """The number of affected objects, with example names, for each subject of a finding (such as `secrets`). Subjects
+    are kept in insertion order.
+    """
 
     def __init__(self) -> None:
         self.by_subject: dict[str, Tally] = {}

@@ -41,7 +41,7 @@ def changes(
     `names` contains one object name for each of `resources`; an empty name selects all objects of that resource.
     """
     for side in (before, after):
-        side.learn(resources)  # Make resources that are defined on only one side known to both sides.
+        side.learn(resources)  # A resource type may be defined in only one of the two states.
     pairs = differing(before, after, _selection(before, after, resources, namespace))
     if resources or namespace is not None:
         wanted = {
@@ -94,8 +94,10 @@ def _key(item: KeyValue | None) -> bytes:
 
 
 def _selection(before: Objects, after: Objects, resources: Sequence[Resource], namespace: str | None) -> Selection:
-    """Return the key range to read. This is the resource's prefix if exactly one resource is selected and both sides
-    use the same key prefix, and all keys otherwise. Unselected kinds and namespaces may be skipped.
+    """Return the range of etcd keys to read for the comparison.
+
+    Normally this is all keys. It is narrowed to one resource's prefix if that is the only selected resource and both
+    sides use the same key prefix. Within the range, kinds and namespaces that are not selected may be skipped.
     """
     kinds = {resource.group_resource for resource in resources}
     seek = None

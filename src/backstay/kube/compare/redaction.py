@@ -35,7 +35,8 @@ def _hidden(obj: KubernetesObject | None) -> KubernetesObject | None:
         return None
     if is_secret(obj.identity, obj.json):
         return redact(obj)
-    # The other version of the object is a Secret, so this version may contain the same secret values.
+    # This version of the object is not a Secret, but the version that it is compared with is. Redact it too, because it
+    # may contain the same secret values.
     return replace(obj, json=redacted(obj.json) if obj.json is not None else None, text=REDACTED if obj.text else "")
 
 

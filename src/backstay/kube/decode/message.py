@@ -152,7 +152,7 @@ class MessageReader:
         return out if plan.finish is None else plan.finish(out)
 
     def _skip(self, plan: MessagePlan, tag: int, data: bytes, position: int, end: int) -> int:
-        """Skip a field that is not in the plan and return the position after it."""
+        """Skip a field that the decoding plan does not list, and return the position after it."""
         number, wire = tag >> 3, tag & 7
         if not number or number > 0x1FFFFFFF:
             raise FormatError("a protobuf field has an invalid number", offset=position)

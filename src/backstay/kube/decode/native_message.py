@@ -54,7 +54,7 @@ class NativeReader:
         known = self._numbers.get(plan)
         if known is not None:
             return known
-        # Register the plan before adding its fields, because a type may be recursive.
+        # A message type may contain itself, so register its decoding plan before adding the fields.
         number = self._numbers[plan] = self._decoder.reserve()
         self._fill(number, plan, plan.template)
         return number

@@ -92,7 +92,7 @@ class ObjectDecoder:
 
 
 def _named(identity: Identity | None, decoded: Decoded) -> Identity:
-    """Combine the name from the key with the version and kind from the value."""
+    """Build an object's identity. The name comes from its etcd key, and the API version and kind come from its stored value."""
     group, slash, version = decoded.api_version.rpartition("/")
     if not slash:
         version = decoded.api_version

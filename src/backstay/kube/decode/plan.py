@@ -44,7 +44,9 @@ class StepKind(IntEnum):
 
 
 class FieldStep(NamedTuple):
-    """The decoding step for one field. Depending on `kind`, `how` is a nested plan, a conversion function or a bit width."""
+    """The decoding step for one field. The `how` attribute is the step's parameter: depending on `kind`, it is the
+    decoding plan of a nested message, a conversion function or a bit width.
+    """
 
     kind: StepKind
     name: str
@@ -89,7 +91,9 @@ class MessagePlan:
         self.template: dict[str, Any] = {}
         """The JSON of an empty message, excluding the fields in `structs`."""
         self.structs: tuple[tuple[str, MessagePlan, bool], ...] = ()
-        """The (name, plan, is_inline) of each nested message that appears in the JSON even when it is not stored."""
+        """The nested messages that appear in the JSON even if they are absent from the stored value. Each entry holds
+        the field name, the decoding plan and whether the message is inlined.
+        """
         self.finish = _EITHER_OR.get(message.rpartition(".")[2])
         """The post-processing function for union types, which are represented in JSON by one of their fields instead of
         an object.

@@ -21,11 +21,11 @@ class EncryptedValue(NamedTuple):
 
 
 def encrypted_values(cluster: Source, prefix: str, configurations: Sequence[Decryption]) -> Iterator[EncryptedValue]:
-    """Yield the encrypted values under the API server's `prefix`. For each resource that is read, one unencrypted value
-    is also yielded as a sample, if there is one.
+    """Yield the encrypted values under the API server's `prefix`. For each resource type that is read, also yield one
+    unencrypted value as a sample, if there is one.
 
-    To limit the load on etcd, a resource other than Secrets is only read if one of the `configurations` covers it, or
-    if its oldest or newest value is encrypted.
+    Secrets are always read. To limit the load on etcd, any other resource type is read only if one of the
+    `configurations` covers it, or if its oldest or newest value is encrypted.
     """
     layout = Layout([prefix])
     entries = defaultdict[str, list[Entry]](list)

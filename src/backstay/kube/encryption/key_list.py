@@ -58,7 +58,7 @@ def with_key(text: str, resource: str, key: Key, *, is_first: bool) -> str:
     entries = document["resources"]
     names = (resource, f"{resource}.", f"*.{resource.partition('.')[2]}", "*.*")
     entry = next((entry for name in names for entry in entries if name in entry["resources"]), None)
-    if entry is None:  # Start with `identity`, so that new objects of this resource are still written unencrypted.
+    if entry is None:  # List the `identity` provider first, so that this resource is still written unencrypted.
         entry = {"resources": [resource], "providers": [_provider_of(PLAIN_TEXT)]}
         # The API server rejects a resource that is listed after a wildcard that matches it.
         entries.insert(len(entries) if resource.startswith("*") else 0, entry)

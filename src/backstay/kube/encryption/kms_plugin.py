@@ -1,9 +1,11 @@
 """A client for the KMS plugin protocols v1 and v2. Encrypt is only called for the embedded server, and only with v2.
 
-v2   /v2.KeyManagementService/Status         {} -> {1 version, 2 healthz, 3 key_id}
-v2   /v2.KeyManagementService/Encrypt        {1 plaintext, 2 uid} -> {1 ciphertext, 2 key_id, 3 annotations}
-v2   /v2.KeyManagementService/Decrypt        {1 ciphertext, 2 uid, 3 key_id, 4 annotations} -> {1 plaintext}
-v1   /v1beta1.KeyManagementService/Decrypt   {1 version, 2 cipher}                          -> {1 plain}
+The table shows the request and response fields of each method, with their protobuf field numbers:
+
+    v2   /v2.KeyManagementService/Status         {} -> {1 version, 2 healthz, 3 key_id}
+    v2   /v2.KeyManagementService/Encrypt        {1 plaintext, 2 uid} -> {1 ciphertext, 2 key_id, 3 annotations}
+    v2   /v2.KeyManagementService/Decrypt        {1 ciphertext, 2 uid, 3 key_id, 4 annotations} -> {1 plaintext}
+    v1   /v1beta1.KeyManagementService/Decrypt   {1 version, 2 cipher} -> {1 plain}
 """
 
 from backstay import errors

@@ -16,26 +16,28 @@ FindUnreadable = Callable[[str], tuple[ValueGroup, ...]]
 
 
 def with_missing_keys(text: str, others: Iterable[str], find_unreadable: FindUnreadable) -> str:
-    """Return the configuration `text` with any missing keys added from `others`.
+    """Add missing encryption keys to the EncryptionConfiguration `text` and return the result. The keys are taken from
+    the configurations in `others`.
 
-    All configurations must be valid. `others` is consumed lazily.
+    All configurations must be valid. `others` is read only as far as necessary.
     """
 
     def count(configuration: str) -> int:
         return sum(len(group.etcd_keys) for group in find_unreadable(configuration))
 
     remaining = iter(others)
-    # Try `text` itself first: it may list the key under another resource, and `identity` does not need a key.
+    # Search the current configuration (`text`) first. It may list the key under another resource, and the `identity`
+    # provider does not need a key at all.
     other: str | None = text
     while other is not None:
         keys = read_configuration(other, "")
         for group in find_unreadable(text):
-            # A key added for an earlier group has already made this group readable.
+            # Skip this group of values if a key that was added for an earlier group also decrypts it.
             if group not in find_unreadable(text):
                 continue
             for key in _keys_for(group, keys):
-                # Prefer appending the key, so that it is only used for decryption. However, an aescbc key must not come
-                # after another key with the same name.
+                # Prefer adding the key at the end, where it is used only for decryption. That does not work for an
+                # aescbc key if an earlier key has the same name, so also try adding it at the start.
                 last = with_key(text, group.resource, key, is_first=False)
                 first = with_key(text, group.resource, key, is_first=True)
                 text = min(text, last, first, key=count) if count(last) else last

@@ -1,9 +1,11 @@
 """Adjusts an API server's EncryptionConfiguration so that it and the other API servers can read each other's writes.
 This module does not perform I/O.
 
-A host that was offline during a key rotation still encrypts with the retired key, and a single such value makes every
-LIST of its resource fail on the healthy hosts. An empty string represents an API server without an
-EncryptionConfiguration, to which keys cannot be added.
+A host that was offline during a key rotation still encrypts with the retired key. The healthy hosts cannot decrypt what
+it writes, and one such value makes every LIST of that resource fail on them.
+
+If an API server has no EncryptionConfiguration, its configuration is passed as an empty string, and keys cannot be
+added to it.
 """
 
 from collections.abc import Mapping, Sequence
@@ -51,11 +53,11 @@ def fit_to_peers(text: str, peers: Sequence[str]) -> Fitted:
 
 
 def fit_to_values(text: str, newest: Mapping[str, KeyValue]) -> Fitted:
-    """Adjust the configuration `text` to be compatible with other API servers, given only the `newest` value of each
-    resource.
+    """Adjust the EncryptionConfiguration in `text` so that the other API servers can read what this one writes.
 
-    Those servers have the keys for these values, but possibly no others. Encryption is never disabled based on this
-    evidence alone.
+    The only evidence available is the newest stored value of each resource (`newest`). The other servers must have the
+    keys that encrypted these values, but they may not have any other keys. A plaintext value is never a sufficient
+    reason to disable encryption.
     """
     used: dict[str, Key] = {}
     for resource, item in sorted(newest.items(), key=lambda pair: -pair[1].mod_revision):
@@ -71,8 +73,8 @@ def fit_to_values(text: str, newest: Mapping[str, KeyValue]) -> Fitted:
 
 
 def new_write_keys(old: str, new: str) -> list[Key]:
-    """Return the keys that the configuration `new` encrypts with. Only resources that `old` encrypts with a different
-    key are considered.
+    """Return the encryption keys that come into use for writes when the EncryptionConfiguration `old` is replaced by
+    `new`. For each resource whose write key changes, the result contains its key from `new`.
     """
     changed = (name for name in _resources_of([new]) if _write_key(old, name) != _write_key(new, name))
     return list(dict.fromkeys(_write_key(new, name) for name in changed))

@@ -1,10 +1,12 @@
 """Parses YAML configuration in the same way as the API server's libraries, and records the line number of each value.
 
-name: 2024-12-10    a string, not a date
-name: 010           a number; rejected where a string is expected
-secret: |           ends with a line break, which Go's base64 decoder ignores
----                 everything after the first document is ignored
-name: a, name: b    rejected, because one of the values would be lost
+These inputs show the rules that matter:
+
+* `name: 2024-12-10` is a string, not a date.
+* `name: 010` is a number, so it is rejected where a string is expected.
+* `secret: |` produces a value that ends with a line break, which Go's base64 decoder ignores.
+* `---` starts another document. Everything after the first document is ignored.
+* `name: a, name: b` is rejected, because one of the two values would be lost.
 """
 
 import re

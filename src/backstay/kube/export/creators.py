@@ -1,9 +1,9 @@
-"""Determines what recreates a deleted object, and therefore whether a restore needs to create it.
+"""Determines whether Kubernetes recreates a deleted object automatically, or whether a restore has to create it.
 
-`exclusions` decides which objects an export omits, assuming a new cluster in which all components are starting. A
-running cluster is different: the API server only creates its roles at startup, a kubelet only registers its Node at
-startup, and a Deployment does not recreate a ConfigMap even if it owns one. Only the owner and child types listed in
-this module are therefore treated as recreated by a controller.
+The `exclusions` module answers a similar question for exports, but it assumes a new cluster in which all components are
+starting. A running cluster recreates less. The API server creates its roles only at startup, and a kubelet registers
+its Node only at startup. A Deployment does not recreate a ConfigMap even if it owns one. An object is therefore treated
+as recreated by a controller only if its type and its owner's type are listed in this module.
 """
 
 from enum import Enum, auto
@@ -32,9 +32,13 @@ class Creator(Enum):
     STARTING_SERVER = auto()
     """The API server or a kubelet recreates the object, but only at its next startup. It also keeps the contents up to date."""
     HISTORY = auto()
-    """The object is a workload revision. It is not recreated, but its workload keeps the contents up to date."""
+    """The object is a rollout revision of a workload. If it is deleted, it is not recreated. While it exists, the
+    workload keeps its contents up to date.
+    """
     CONTROLLER = auto()
-    """A controller recreates the object within seconds. If it does not, the object can be restored from the backup instead."""
+    """A controller recreates the object within seconds. If the controller fails to do so, the object can be restored
+    from the backup instead.
+    """
     ONLY_CONTROLLER = auto()
     """A controller recreates the object, possibly under another name. The version in the backup would be wrong, for
     example because it contains old addresses.
@@ -46,7 +50,9 @@ class Creator(Enum):
 
 
 def creator_of(identity: Identity, json: JsonObject, why: Left | None, context: ExportContext) -> Creator:
-    """Determine what recreates the object after deletion. `why` is the result of `left_out`."""
+    """Determine which component, if any, recreates the object after it is deleted. `why` is the reason that an export
+    would omit the object, as returned by `left_out`.
+    """
     if why in (Left.OVER, Left.ENDING, Left.OF_POD):
         return Creator.NOT_NEEDED
     if why is Left.TOKEN:
@@ -58,7 +64,9 @@ def creator_of(identity: Identity, json: JsonObject, why: Left | None, context: 
 
 
 def why_not_needed(identity: Identity, why: Left | None) -> str:
-    """Return the reason why an object is classified as `Creator.NOT_NEEDED`. `why` is the result of `left_out`."""
+    """Explain why an object does not need to be recreated (`Creator.NOT_NEEDED`). `why` is the reason for omitting the
+    object from an export, as returned by `left_out`.
+    """
     if why is Left.OWNED and identity.resource == "jobs":
         return "this Job was created by a CronJob, which will create the next Job on schedule"
     return str(Left.OVER if why is Left.OWNED else why)

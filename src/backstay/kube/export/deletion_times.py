@@ -17,8 +17,8 @@ def deletions(objects: Objects, keys: Set[bytes], since: Revision = FIRST) -> di
     """
     revisions: dict[bytes, Revision] = {}
     if keys and isinstance(objects.source, LiveSource):
-        # Start after the compact revision, because the data at that revision is slow to read and does not contain
-        # deletions.
+        # Start reading after the compact revision. The data at that revision is slow to read, and is not needed because
+        # it does not contain deletions.
         since = max(since, Revision(objects.source.compact_revision + 1))
     for prefix in objects.layout.prefixes if keys else ():
         for record in objects.source.records(Selection(f"{prefix}/".encode(), seek=seek_among(keys)), since):

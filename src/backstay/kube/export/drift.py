@@ -46,7 +46,9 @@ def drift(identity: Identity, before: JsonObject, after: JsonObject, context: Ex
 def written_fields(
     identity: Identity, before: JsonObject, after: JsonObject, context: ExportContext
 ) -> tuple[FieldChange, ...]:
-    """Compare two versions of an object, considering only the fields that an export with `context` would include."""
+    """Return the fields that differ between two versions of an object. Only fields that would appear in an export are
+    compared; `context` contains the export settings.
+    """
     if text(before, "metadata", "uid") != text(after, "metadata", "uid") and "status" in before:
         before = {**before, "status": status_for(before, after)}
     old, new = (applicable(identity, obj, context) for obj in (before, after))

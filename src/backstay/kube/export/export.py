@@ -55,8 +55,8 @@ class Ready(NamedTuple):
 class Export:
     """An iterable of the manifests that a user must apply to restore the selected objects.
 
-    It can be iterated only once, and `left` is complete after iteration. An invalid patch raises `PatchInvalid` during
-    iteration, at the latest after the last object.
+    It can be iterated only once. The counts of omitted objects (`left`) are not complete until the iteration has
+    finished. An invalid patch raises `PatchInvalid` during the iteration, possibly only after the last object.
     """
 
     def __init__(
@@ -134,7 +134,8 @@ class Export:
         need to be checked.
         """
         is_part = bool(self._keys or self._wanted or self._excluded.names)
-        # Track only the objects that can appear as dependencies in `_needed`.
+        # Remember that this object was exported only if it could be reported as another object's missing dependency
+        # (see `_needed`).
         if not identity.namespace or identity.kind in ("Role", "Service") or is_part:
             self._exported.add(Reference.to(identity))
         used = list(uses(identity, json)) if is_part else []
@@ -149,8 +150,8 @@ class Export:
     def _may_lack(self, need: Reference, *, is_only_used: bool) -> bool:
         """Check whether a dependency may be missing from the target cluster.
 
-        Without a target, namespaces and CRDs are reported only if they were excluded, because kubectl itself reports
-        them when they are missing.
+        If no target cluster was given, a namespace or CRD counts as missing only if the user excluded it from the
+        export. In other cases, kubectl itself reports a missing namespace or CRD.
         """
         if self._there is not None and self._there.has(*need):
             return False

@@ -47,8 +47,8 @@ def selects_pods(objects: Objects) -> Callable[[str, str], bool]:
 
 
 def restores_pod(objects: Objects) -> Callable[[str, str], bool]:
-    """Return a function that checks whether the pod with a given namespace and name is restored, which requires that it
-    is still active and has no controller.
+    """Return a function that checks whether a pod will be restored, given its namespace and name. A pod is restored
+    only if it is still active and has no controller.
     """
     context = ExportContext(exists=lambda *_: True)
 

@@ -64,8 +64,8 @@ class Volume(NamedTuple):
 
 
 class NotListed(NamedTuple):
-    """A deleted object that is not reported as lost. `comes_back` is False if the object will not be recreated, as with
-    a finished Job.
+    """A deleted object that is not reported as lost. `comes_back` is True if the object will be recreated, and False
+    otherwise, for example for a finished Job.
     """
 
     identity: Identity
@@ -93,10 +93,12 @@ class Lost:
     rollout_revisions: Counter[str] = field(default_factory=Counter)
     """The number of rollout revisions that were deleted along with their workloads, by namespace.
 
-    These revisions are included in `by_itself`, and are restored together with their workloads.
+    They are also counted as routine changes in `by_itself`. Restoring a workload restores its revisions too.
     """
     not_listed: list[NotListed] = field(default_factory=list)
-    """The deleted objects that are counted in `by_itself` instead of being reported as lost."""
+    """The deleted objects that are not reported as lost because their deletion was routine. They are included in the
+    `by_itself` count.
+    """
     volumes: list[Volume] = field(default_factory=list)
 
 
@@ -276,8 +278,8 @@ def _note_volume(answer: Lost, change: ObjectChange, before: Objects, after: Obj
 
 
 def _fate(volume: JsonObject | None, after: Objects) -> tuple[str, Fate]:
-    """Return a volume's reclaim policy and what happened to its data. The version in `after` is used if it still refers
-    to the same disk.
+    """Return a PersistentVolume's reclaim policy and what happened to its data. If the later cluster state `after`
+    contains the same PersistentVolume with the same disk, that newer version is used.
     """
     found = look_up(after, Reference("", "PersistentVolume", "", text(volume, "metadata", "name")))
     now = found.json if found is not None and is_same_disk(volume, found.json) else None

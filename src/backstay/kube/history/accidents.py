@@ -69,35 +69,39 @@ class Reach(NamedTuple):
 class Accident:
     """An incident: a group of related object deletions and edits.
 
-    `first` is the earliest loss. `is_named` and `has_overwritten` indicate whether the incident affected objects that
-    the user specified or asked to overwrite.
+    `first` is the earliest deletion or edit. `is_named` is true if the incident affected objects that the user
+    specified, and `has_overwritten` is true if it affected objects that the user asked to overwrite.
     """
 
     def __init__(self, last: Loss) -> None:
         self.first = self.last = last
         self.first_overwritten = last
-        """The incident's earliest loss of an object that is to be overwritten, or its last loss if there is no such object."""
+        """The incident's first deletion or edit of an object that the user asked to overwrite. If it affected no such
+        object, this is the incident's last deletion or edit.
+        """
         self.is_named = self.has_overwritten = False
         self.deletions: dict[bytes, Loss] = {}
         """The last deletion of each user-managed object, by etcd key."""
         self.versions: dict[bytes, Loss] = {}
         """The earliest edit or deletion of each object, by etcd key."""
         self.other: Accident | None = None
-        """The most recent unrelated incident that was skipped while extending this one.
+        """The most recent unrelated incident that was skipped while searching backwards for the start of this one.
 
-        Only one is kept, because one is enough for a warning and each incident keeps its source open.
+        Only one is kept, because that is enough for a warning and each stored incident keeps its source open.
         """
         self._is_other_whole = False
         self._releases: set[HelmRelease | None] = set()
         self._upgrading = release_of(last.object.json) if revision_of(last.object.json) else None
-        """The Helm release whose release records are allowed to change as part of this incident."""
+        """The Helm release, if any, for which changes to Helm's own release records are treated as part of this incident."""
         self._keys: set[bytes] = set()
         self._edits: dict[bytes, Loss] = {}
         self._causes: set[Reference] = set()
         self._uninstalling: set[Reference] = set()
         self._needs: set[Reference] = set()
         self._access: list[tuple[int, bytes]] = []
-        """A heap of the deleted objects that granted access, ordered by the negated revision of their last write."""
+        """A heap of the deleted objects that granted access, with the most recently written object first. Each item is
+        the negated revision of the object's last write and the object's etcd key.
+        """
         self._has_named, self._created = True, 0
         self._add(last)
 
@@ -140,7 +144,7 @@ class Accident:
     def newer_versions(self) -> list[Loss]:
         """Return the deletions of objects that were created or changed after the incident started.
 
-        The restore point before the incident does not contain these versions.
+        The restore point is older than the incident, so it does not contain the versions that were deleted.
         """
         first = self.first
         deletions = {**(self.other.deletions if self.other else {}), **self.deletions}
@@ -161,8 +165,8 @@ class Accident:
         return any(not old.losses.differs(old.object, new.after) for old, new in pairs)
 
     def may_begin_with(self, change: Loss) -> bool:
-        """Check whether an earlier edit or creation may belong to this incident, even though it did not affect the
-        choice of restore point.
+        """Check whether an earlier edit or creation may be part of this incident. It can be even if it played no part
+        in choosing the restore point.
         """
         obj = change.object
         is_deleted_later = obj.key in self._keys and obj.key not in self._edits
@@ -178,12 +182,14 @@ class Accident:
         return is_near or not self._has_named or has_begun
 
     def reach_back(self, loss: Loss) -> bool:
-        """Add the next older loss to this incident if it belongs here. Return False if the incident started after that loss."""
+        """Extend the incident backwards in time by one deletion or change, `loss`, if that is part of the incident.
+        Return False once the search has gone past the start of the incident.
+        """
         self._note_access_edits(loss)
         is_near = self._is_near(loss)
         if not is_near or self._is_other_edit(loss):
-            # Stop treating long-missing owners as causes. Keep namespaces and CRDs, which can be Terminating
-            # indefinitely.
+            # Beyond this point, the deletion of an owner is too old to have caused the incident. Namespaces and CRDs
+            # remain possible causes because they can be Terminating indefinitely.
             self._causes = {cause for cause in self._causes if cause.kind in CONTAINERS}
             if self._has_named and not self._causes and not self._uninstalling:
                 return False
@@ -202,10 +208,11 @@ class Accident:
         return True
 
     def _note_access_edits(self, loss: Loss) -> None:
-        """Prevent the incident from extending back past an edit to a deleted object that granted access.
+        """Limit how far back the incident extends, so that a restore does not bring back old permissions.
 
-        Such an edit is treated like the creation of the object, because a restore to a point before `loss` would grant
-        the old access again.
+        A deleted object that granted access may have been edited before its deletion. If that edit came after `loss`,
+        restoring to a point before `loss` would grant the old access again. The edit is therefore treated like the
+        creation of the object, and the incident cannot start before it.
         """
         while self._access and -self._access[0][0] > loss.revision and self._is_near(loss):
             _, key = heapq.heappop(self._access)
@@ -215,7 +222,9 @@ class Accident:
                 self._created = max(self._created, last.mod_revision)
 
     def _reach_past(self, loss: Loss) -> None:
-        """Record a deletion that is unrelated to this incident in the separate incident `other`."""
+        """Handle a deletion that is unrelated to this incident by adding it to a separate incident, which is stored in
+        `self.other`.
+        """
         losses = loss.losses
         if self._is_other_whole or loss.change is not Change.DELETED or not losses.includes(loss.object):
             return
@@ -227,7 +236,9 @@ class Accident:
             self._is_other_whole = not self.other.reach_back(loss)
 
     def _is_other_edit(self, loss: Loss) -> bool:
-        """Check whether `loss` is an earlier edit of an already edited object, or the end of an earlier Helm upgrade."""
+        """Check whether the change `loss` is separate from this incident's edits. This is the case if it is an earlier
+        edit of an object that the incident also edited, or the end of an earlier Helm upgrade.
+        """
         if loss.change is not Change.CHANGED:
             return False
         if revision_of(loss.object.json):
@@ -235,7 +246,7 @@ class Accident:
         return loss.object.key in self._edits
 
     def _has_created(self, creation: Loss) -> bool:
-        """Check whether an object that was created just before this incident is part of it."""
+        """Check whether the creation of an object, just before the incident as known so far, also belongs to the incident."""
         obj = creation.object
         if revision_of(obj.json):
             record = self.state_before.read(obj.key) if release_of(obj.json) in self._releases else None
@@ -274,7 +285,9 @@ class Accident:
 
 
 class BeyondHorizon(Exception):
-    """Raised when the next incident, or the start of the `unfinished` incident, may be in history that cannot be read."""
+    """Raised when the search for incidents reaches revision history that cannot be read. That history may contain the
+    next incident, or the start of an incident that has only been partly traced (`unfinished`).
+    """
 
     def __init__(self, unfinished: Accident | None) -> None:
         super().__init__()
@@ -282,10 +295,10 @@ class BeyondHorizon(Exception):
 
 
 def accidents(found: Iterable[Loss | Horizon]) -> Iterator[Accident]:
-    """Group losses into the incidents that affect the selected objects, and yield them newest first.
+    """Group deletions and edits into incidents, and yield the incidents that affect the selected objects, newest first.
 
-    `found` must contain all losses, newest first. A creation on its own is not an incident. If the history cannot be
-    read further, raise `BeyondHorizon` after the last incident that is known to be complete.
+    `found` must contain all deletions and edits, newest first. The creation of an object is not an incident on its own.
+    If older history cannot be read, yield the incidents that are known to be complete and then raise `BeyondHorizon`.
     """
     accident = None
     for loss in found:
@@ -301,17 +314,18 @@ def accidents(found: Iterable[Loss | Horizon]) -> Iterator[Accident]:
             accident = Accident(loss)
     while accident is not None:
         yield accident
-        # If the history does not include the start of a deletion, the search for it may have skipped an earlier
-        # incident.
+        # Continue with any earlier incident that was skipped. This can happen while searching for the start of a
+        # deletion that the history does not include.
         other = accident.other
         accident = other if other is not None and other.last.revision < accident.first.revision else None
 
 
 def deletions_around(accident: Accident, everywhere: Iterable[Loss]) -> list[Loss]:
-    """Return the deletions of all incidents that overlap `accident`.
+    """Return the deletions of all incidents that overlap the incident `accident`. `everywhere` lists the losses of the
+    whole cluster, newest first.
 
-    `everywhere` contains the losses of the whole cluster, newest first. Kubernetes can take arbitrarily long to empty a
-    deleted namespace or CRD, so its objects are included only if the namespace or CRD itself is included.
+    Kubernetes can take arbitrarily long to delete the objects of a deleted namespace or CRD. Such objects are therefore
+    included only if the deletion of the namespace or CRD itself is included.
     """
     first_pass, second_pass = tee((loss, _ending_containers(loss)) for loss in everywhere)
     direct = _overlapping(accident, (loss for loss, containers in first_pass if not containers))

@@ -30,9 +30,11 @@ def is_edit(identity: Identity, before: JsonObject, after: JsonObject, context: 
 
 
 def changes_content(identity: Identity, before: JsonObject, after: JsonObject, context: ExportContext) -> bool:
-    """Check whether a write has changed more than the status or the replica count, regardless of the writer.
+    """Check whether a write changed anything in an object other than its status or replica count. It does not matter
+    who made the write.
 
-    Binding a PVC to its volume only adds fields. It completes the creation of both objects, so it is not a change to undo.
+    Binding a PVC to a PersistentVolume does not count as a change. It only adds fields and completes the creation of
+    both objects, so there is nothing to undo.
     """
     fields = [field for field in drift(identity, before, after, context) if field.path != "spec.replicas"]
     if identity.group_resource in _BOUND_BY_CONTROLLER:
@@ -43,15 +45,17 @@ def changes_content(identity: Identity, before: JsonObject, after: JsonObject, c
 def may_be_restore(before: JsonObject | None, after: JsonObject | None) -> bool:
     """Check whether the change from `before` to `after` may have been made by `kube restore`.
 
-    An overwrite restores the old `managedFields` timestamps, so only a newer write by another field manager rules this
-    out.
+    When `kube restore` overwrites an object, it also restores the old `managedFields` timestamps. A restore can
+    therefore be ruled out only if there is a newer write by a field manager other than backstay.
     """
     old, new = map(last_write, (before, after))
     return new <= old or any(manager.startswith("backstay") for manager, _, _ in _writes(after) - _writes(before))
 
 
 def is_edited_since_creation(obj: JsonObject) -> bool:
-    """Check whether a writer other than a controller modified the object after the second in which it was created."""
+    """Check whether the object has been edited since it was created. Writes by controllers, and writes in the same
+    second as the creation, are ignored.
+    """
     created = text(obj, "metadata", "creationTimestamp")
     return any(time > created and not _is_controller(manager) for manager, _, time in _writes(obj))
 

@@ -39,7 +39,9 @@ from backstay.text.values import Revision
 
 NEAR = timedelta(minutes=1)
 NEAR_WRITES = 100
-"""The maximum gap between two losses of the same incident. It is measured in time, or in revisions if the times are unknown."""
+"""The maximum gap between two losses for them to count as one incident. `NEAR` applies if their times are known, and
+`NEAR_WRITES`, a number of revisions, applies otherwise.
+"""
 _PARTS = (30_000, 200_000)
 """The number of revisions that the first and second passes over a long history look back."""
 _WITH_OWN_NEEDS = ("ServiceAccount", "PersistentVolumeClaim")
@@ -66,11 +68,13 @@ class Scope:
     overwritten: tuple[tuple[str, str], ...] = ()
     """The objects to overwrite, as (type, name) pairs. Edits to these objects are treated as losses."""
     prunes: bool = False
-    """Whether the restore deletes objects that were added later. If so, a specified object does not have to exist at
-    the restore point.
+    """Whether the restore also deletes objects that were created after the restore point. If so, the user may specify
+    an object that did not exist at the restore point.
     """
     with_edits: bool = False
-    """Whether to search for edits to all selected objects, and for the creations just before those edits."""
+    """Whether the search also covers edits to any of the selected objects, as well as objects that were created just
+    before those edits.
+    """
     excluded: tuple[tuple[str, str], ...] = ()
     """The objects whose losses are ignored, as (type, name) pairs."""
 
@@ -95,14 +99,14 @@ class Loss(NamedTuple):
 
     @property
     def is_in_gap(self) -> bool:
-        """Whether the loss occurred at an unknown revision after the last revision of its source."""
+        """Whether the deletion or edit happened after the last revision in its source, so that its exact revision is unknown."""
         return self.revision == self.losses.objects.revision
 
     def follows(self, earlier: Loss) -> bool:
-        """Check whether this loss follows `earlier` closely enough for both to belong to the same incident."""
+        """Check whether this deletion or edit happened so soon after `earlier` that both belong to the same incident."""
         if self.time is None or earlier.time is None:
-            # An incident can span two sources, because an extra backup or the change archive (which lags by seconds)
-            # may end in the middle of it.
+            # An extra backup can be taken in the middle of an incident. The change archive can also end there, because
+            # it lags by a few seconds. The rest of the incident is then in the next source.
             continues_archive = earlier.time is not None and (self.losses.is_recent or self.losses.is_extra)
             continues = (earlier.losses.is_extra or continues_archive) and not earlier.is_in_gap
             return (self.losses is earlier.losses or continues) and 0 <= self.revision - earlier.revision <= NEAR_WRITES
@@ -110,23 +114,27 @@ class Loss(NamedTuple):
 
 
 class Horizon(NamedTuple):
-    """The limit of the readable history. Any unknown losses occurred before `revision`, and at or before `time`."""
+    """The oldest point in the history that can be read. Any deletions or changes that the search could not see happened
+    before `revision`, and no later than `time`.
+    """
 
     revision: Revision
     time: datetime
 
     def is_near(self, loss: Loss) -> bool:
-        """Check whether `loss` may belong to the same incident as a loss in the unreadable history.
+        """Check whether `loss` happened so soon after the start of the readable history that the incident may have
+        begun earlier, in the unreadable part.
 
-        Without timestamps, losses from different sources are not grouped together.
+        Return False if `loss` has no timestamp, because losses from different sources are grouped only by time.
         """
         return loss.time is not None and loss.time - self.time <= NEAR
 
 
 class Losses:
-    """A search for deletions and edits of the selected objects in the revision history of one source.
+    """A search of one source's revision history for deletions and edits of the selected objects.
 
-    `is_recent` means that the history is not in any backup, and `is_extra` means that the source is an extra backup.
+    `is_recent` means that this history has not been backed up yet. `is_extra` means that the source is an extra
+    (unscheduled) backup.
     """
 
     def __init__(self, objects: Objects, scope: Scope, *, is_recent: bool = False, is_extra: bool = False) -> None:
@@ -150,7 +158,9 @@ class Losses:
             self._requests += self._single_overwritten
         namespaces = None if scope.namespace is None else [scope.namespace]
         self.seek = objects.seek(namespaces, self._may_concern)
-        """A seek function that skips irrelevant keys. It does not skip any key that `concerns` accepts."""
+        """A seek function that lets a scan skip irrelevant keys. It never skips a key for which the `concerns` method
+        returns True.
+        """
         in_all_namespaces = objects.seek(None, _may_be_lost)
         self._seek_nearby = in_all_namespaces if namespaces is None else objects.seek(namespaces, _may_be_lost)
         self._seek_anywhere = None if scope.with_other_keys else in_all_namespaces
@@ -184,7 +194,9 @@ class Losses:
         return creator in (Creator.NOBODY, Creator.STARTING_SERVER) or bool(self._requests) or self.is_named(identity)
 
     def is_finished_and_kept(self, obj: KubernetesObject) -> bool:
-        """Check whether the object is a selected, finished Job or pod that would not be cleaned up automatically."""
+        """Check whether the object is within the user's selection and is a finished Job or pod that Kubernetes would
+        not clean up automatically.
+        """
         labels, spec = self._scope.labels, mapping(obj.json, "spec")
         if not self._fits(obj.identity) or (
             labels is not None and not labels.fits(mapping(obj.json, "metadata", "labels"))
@@ -212,9 +224,9 @@ class Losses:
         return obj.json is not None and is_authored(obj.identity, obj.json, self._context)
 
     def was_authored(self, obj: KubernetesObject, state: Objects) -> bool:
-        """Check whether the object was user-managed at the earlier revision `state`.
+        """Check whether the object was managed by a user in `state`, which contains the objects at an earlier revision.
 
-        The earlier revision is needed for Endpoints, because their Service determines whether a controller manages
+        The earlier objects are needed for Endpoints, because their Service determines whether a controller manages
         them.
         """
         context = replace(self._context, has_selector=selects_pods(state))
@@ -244,9 +256,9 @@ class Losses:
         return identity.kind in CONTAINERS or self._fits(identity)
 
     def may_be_loss(self, old: KeyValue, new: KeyValue | None) -> bool:
-        """Check whether a selected object may have been lost between two versions of a key.
+        """Check whether the difference between two versions of an etcd key may mean that a selected object was lost.
 
-        The versions can come from any backup of the cluster.
+        The two versions can come from any backup of the cluster.
         """
         is_same = new is not None and new.create_revision == old.create_revision
         if new is not None and is_same and not self._is_terminating(new):
@@ -257,7 +269,9 @@ class Losses:
         return obj.identity.kind in CONTAINERS or self.includes(obj)
 
     def since_end(self, present: Present) -> Iterator[Loss]:
-        """Yield the losses of selected objects between the source's last revision and the live cluster."""
+        """Compare the selected objects at the source's last revision with the live cluster, and yield the losses since
+        that revision.
+        """
         versions = present.versions if isinstance(present, _LaterState) else {}
 
         def may_be_lost(head: Head) -> bool:
@@ -274,7 +288,9 @@ class Losses:
         return filter(self.includes, self.objects.objects(only=keys) if keys else ())
 
     def until(self, later: Objects) -> Iterator[Loss]:
-        """Yield the losses between the source's last revision and `later`, including objects outside the selection."""
+        """Yield the deletions and unwanted edits that happened between this source's last revision and the newer state
+        `later`. Objects that the user did not select are included too.
+        """
         _ = self.objects.resources
         for key, before, after in differing(self.objects, later, Selection(seek=self._seek_anywhere)):
             if before is None or not self._may_matter(key):
@@ -294,35 +310,37 @@ class Losses:
                 yield Loss(obj, self.objects.revision, self)
 
     def after(self, first: Revision, *, is_oldest: bool = False) -> Iterator[Loss]:
-        """Yield the losses after revision `first`, newest first, including objects outside the selection.
+        """Yield the losses after revision `first`, newest first, including losses of objects that the user did not
+        select.
 
-        Losses in other namespaces are only needed to establish that an incident did not start earlier. They may
-        therefore be omitted if `is_oldest` is set, which means that no older history will be searched.
+        Losses in other namespaces are needed only to confirm that an incident did not start earlier. Set `is_oldest` if
+        no older history will be searched, in which case those losses may be omitted.
         """
         return self.among(Selection(seek=self._seek_nearby if is_oldest else self._seek_anywhere), first)
 
     def among(self, selection: Selection, first: Revision) -> Iterator[Loss]:
-        """Yield the losses of the keys in `selection` after revision `first`, newest first.
+        """Yield the deletions and edits of the keys in `selection` after revision `first`, newest first.
 
-        The most recent history is read first because most callers stop early.
+        The most recent part of the history is read first, because most callers stop before they need the rest.
         """
         last = self.objects.revision
         if last - first > _PARTS[0]:
             selection = self._with_endings(selection, first)
         for length in _PARTS:
             start = Revision(self.objects.revision - length)
-            # Split the range only if the remaining history is much longer than this part.
+            # Search the newest `length` revisions separately only if the remaining history is much longer than that.
             if start - first > 2 * length:
                 yield from self._between(selection, start, last)
                 last = start
         yield from self._between(selection, first, last)
 
     def _with_endings(self, selection: Selection, first: Revision) -> Selection:
-        """Narrow `selection` to the keys that may have been lost after revision `first`.
+        """Narrow `selection` to the keys whose objects may have been deleted after revision `first`. This speeds up the
+        search by skipping the status updates that make up most of a day's history.
 
-        This skips the status updates that make up most of a day's history. A deletion cannot be cancelled, so the key
-        of a deleted object has either been removed or is still Terminating. The selection is returned unchanged if
-        edits also count as losses, or if the source does not support this optimisation.
+        A deletion cannot be cancelled, so it is enough to look at keys that were removed and objects that are still
+        Terminating. The selection is returned unchanged if the search also covers edits, or if the source does not
+        support this optimisation.
         """
         source = self.objects.source
         if self._has_edits or not isinstance(source, RepositorySource) or source.revision != self.objects.revision:
@@ -334,11 +352,11 @@ class Losses:
         return replace(selection, seek=seek_among(keys))
 
     def _unfinished_endings(self, selection: Selection) -> dict[bytes, int]:
-        """Find the keys of Helm release records and of objects that are still Terminating, and return the last-modified
-        revision of each.
+        """Return the keys of Helm release records and of objects that are still Terminating, each mapped to its mod
+        revision.
 
-        Finding these keys requires reading every value, so keys outside `selection` are included only if they are
-        already cached.
+        Finding these keys requires reading every value, so only `selection` is searched. If the result of an earlier
+        full search is cached, it is returned instead, including the keys outside `selection`.
         """
         if self._unfinished is not None:
             return self._unfinished
@@ -394,7 +412,9 @@ class Losses:
                 yield Loss(old, before, self, change=Change.CHANGED, after=new.json)
 
     def _loss(self, obj: KubernetesObject, after: JsonObject | None, revision: Revision) -> Iterator[Loss]:
-        """Yield a `Loss` if the change from `obj` to `after` is a deletion or a relevant edit."""
+        """Yield a `Loss` if the object was deleted or edited in a way that is relevant to the search. `obj` is the old
+        version and `after` is the new one.
+        """
         if is_terminating(obj.json) or after == {}:
             return
         is_marked_now = is_uninstalling(after) and not is_uninstalling(obj.json)
@@ -412,8 +432,8 @@ class Losses:
     def _counts(self, item: KeyValue) -> bool:
         """Check whether a put may be part of an incident.
 
-        Creations are considered because Helm starts by creating a release record, and because a bad change may create
-        objects.
+        A put that creates a key can qualify too. A Helm operation starts by creating a release record, and a faulty
+        change may create objects as well as edit them.
         """
         if item.version > 1:
             return self._counts_edits_of_key(item.key)
@@ -429,7 +449,9 @@ class Losses:
         return identity is not None and self.counts_edits(identity)
 
     def causes(self, loss: Loss) -> set[Reference]:
-        """Return the owners, namespace and CRD of a lost object that were already deleted or terminating when it was lost."""
+        """Return the objects whose deletion may have caused this loss. These are the lost object's owners, namespace
+        and CRD, if they were already deleted or terminating at the time.
+        """
         identity, json = loss.object.identity, loss.object.json or {}
         then = self._at(loss.revision)
         return self.ending_containers(loss) | {
@@ -446,7 +468,9 @@ class Losses:
         return {reference for reference in containers if is_terminating(_json(self._at(loss.revision), reference))}
 
     def needs(self, loss: Loss) -> set[Reference]:
-        """Return the direct and indirect dependencies that a restore of the lost object would add if they were missing."""
+        """Return the direct and indirect dependencies of a lost object. Restoring the object would also restore any of
+        these that are missing.
+        """
         found, waiting = set[Reference](), [loss.object]
         while waiting:
             obj = waiting.pop()
@@ -458,9 +482,9 @@ class Losses:
         return found
 
     def has_named(self, revision: Revision) -> bool:
-        """Check whether every object that the user specified exists and is not terminating at `revision`.
+        """Check whether every object that the user specified by name exists at `revision` and is not terminating.
 
-        When pruning, the objects do not have to exist.
+        The result is always true if the restore prunes objects, because the named objects then do not have to exist.
         """
         return self._scope.prunes or all(
             any(not is_terminating(obj.json) for obj in self._named(self._at(revision), resources, name))
@@ -469,8 +493,10 @@ class Losses:
         )
 
     def has_scope(self) -> bool:
-        """Check whether the source's last revision contains at least one selected object. Unless the restore prunes, it
-        must also contain every object that the user specified by name.
+        """Check whether the selected objects are present at the source's last revision.
+
+        At least one selected object must exist. Every object that the user specified by name must also exist, except in
+        a restore with `--prune`.
         """
         heads = self.objects.heads(seek=self.seek)
         return any(self._fits(head.identity) for head in heads) and self.has_named(self.objects.revision)
@@ -519,7 +545,9 @@ def present_in(later: Objects) -> Present:
 
 
 class _LaterState:
-    """An implementation of `Present` that uses each key's `mod_revision` to skip unchanged objects."""
+    """A later state of the cluster, exposed through the `Present` interface. It records each key's `mod_revision` so
+    that unchanged objects can be skipped.
+    """
 
     def __init__(self, later: Objects) -> None:
         self._later = later

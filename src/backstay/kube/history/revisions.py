@@ -75,8 +75,8 @@ def revisions_of(
     """Yield the revisions of an object, oldest first. Secret values are redacted unless `show_secrets` is set."""
     proven = ""
     for entry in _revisions(past, show_secrets=show_secrets):
-        # Drop timestamps that go backwards. A restore writes old timestamps, and removing a field does not update the
-        # manager's timestamp.
+        # Omit a timestamp that is earlier than the previous one. This can happen because a restore writes old
+        # timestamps, and because removing a field does not update the field manager's timestamp.
         yield entry if entry.time >= proven else entry._replace(time="")
         proven = max(proven, entry.time)
 
@@ -151,10 +151,11 @@ def authors(before: JsonObject | None, after: JsonObject | None) -> tuple[Author
 
 
 def _owner(after: JsonObject | None, fields: tuple[FieldChange, ...]) -> tuple[Author, ...]:
-    """Return the field manager that owns every changed field, or an empty tuple unless there is exactly one.
+    """Return the field manager that owns all changed fields, as a one-element tuple. The tuple is empty if there is no
+    such manager or more than one.
 
-    This is a fallback for `authors`, which cannot detect a second write within the same second because the manager's
-    entry does not change.
+    This is a fallback for `authors`, which looks for updated `managedFields` entries. If a manager writes twice within
+    one second, its entry does not change, so `authors` misses the second write.
     """
     changed = {tuple(f"f:{name}" for name in field.path.partition("[")[0].split(".")[:2]) for field in fields}
     found = [

@@ -1,4 +1,6 @@
-"""Distinguish deliberate access revocations just before an incident from the incident itself."""
+"""Identify roles, bindings, ServiceAccounts and Secrets that were deleted just before an incident. These deletions are
+treated as deliberate revocations of access, not as part of the incident.
+"""
 
 from collections.abc import Sequence
 
@@ -11,11 +13,11 @@ from backstay.text.values import Revision
 
 
 def revoked_before(accident: Accident, nearby: Sequence[Loss] = ()) -> frozenset[Reference]:
-    """Return the roles, bindings, ServiceAccounts and Secrets that were deleted before any other object in the
-    incident.
+    """Return the objects that were probably deleted on purpose to revoke access. These are the roles, bindings,
+    ServiceAccounts and Secrets that were deleted before any other object in the incident.
 
     `nearby` contains the deletions across the whole cluster at about the same time. If the incident affected only
-    objects that grant access, the result is empty, because those are the objects that the user wants to restore.
+    objects that grant access, the user must want to restore those objects, so the result is empty.
     """
     # If the user specified a namespace, include all of the objects in it.
     scope = accident.first.losses
@@ -34,7 +36,9 @@ def revoked_before(accident: Accident, nearby: Sequence[Loss] = ()) -> frozenset
 
 
 def revoked_after(losses: Losses, revision: Revision) -> frozenset[Reference]:
-    """Return the objects whose deletion revoked access just before the first incident after `revision`."""
+    """Find the first incident after `revision`, and return the objects that granted access, such as role bindings, and
+    were deleted just before it.
+    """
     found = list(accidents(losses.after(revision)))
     if not found:
         return frozenset()

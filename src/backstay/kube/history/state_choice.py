@@ -1,11 +1,12 @@
 """Choose the restore point for `kube restore`.
 
-The restore point is just before the last deletion of a selected object. If there is no deletion, it is just before the
-last edit, provided that the edit is newer than the last backup or affected an object that the user specified by name.
+The restore point is just before the last deletion of a selected object. If nothing was deleted, it is just before the
+last edit. An edit counts only if it is newer than the last backup or affected an object that the user specified by
+name.
 
-`--overwrite` and `--prune` do not move the restore point, because users add these options after reviewing the
-differences. At most, they cause a prompt to choose between restore points. The objects given to `--overwrite` determine
-the restore point only if the selection does not identify a clear incident.
+Users add `--overwrite` and `--prune` after reviewing the differences, so these options do not move the restore point.
+At most, they make the command ask the user to choose between restore points. There is one exception: if the selected
+objects do not point to a clear incident, the objects given to `--overwrite` determine the restore point.
 """
 
 from collections.abc import Collection, Iterator
@@ -28,8 +29,8 @@ class Search(Protocol):
     """
 
     def choose(self, scope: Scope, present: Present) -> StateChoice:
-        """Choose the restore point before the last incident that affected the objects to overwrite or, failing that,
-        any object in `scope`.
+        """Choose the restore point before the last incident that affected the objects to be overwritten. If there is no
+        such incident, use the last incident that affected any object in `scope`.
         """
 
     def accidents(self, scope: Scope, present: Present, sought: Collection[bytes]) -> Iterator[Accident]:
@@ -41,14 +42,17 @@ class Search(Protocol):
         """Return the last restore point before an incident that this search found."""
 
     def backups_since(self, loss: Loss) -> int:
-        """Return the number of scheduled or manual backups taken since a loss that this search found."""
+        """Return the number of scheduled or manual backups taken since `loss` occurred. The loss must have been found
+        by this search.
+        """
 
 
 def choose_for_restore(search: Search, scope: Scope, present: Present) -> StateChoice:
-    """Choose the restore point, and find other versions of the objects that the user specified or asked to overwrite.
+    """Choose the restore point. Also look for other versions of the objects that the user specified or asked to
+    overwrite.
 
-    Errors from `search` are raised if no restore point can be chosen. An error during the search for other versions is
-    only recorded in `unsearched`.
+    Errors from `search` are raised if no restore point can be chosen. If only the search for other versions fails, the
+    error is recorded in the result's `unsearched` field instead.
     """
     choice = _choose(search, scope, present)
     if choice.accident is None or choice.alternatives or not (scope.requests or scope.overwritten):
@@ -62,7 +66,8 @@ def _choose(search: Search, scope: Scope, present: Present) -> StateChoice:
     try:
         choice = _choose_by_selection(search, replace(scope, overwritten=()), present)
     except errors.BackstayError:
-        # An old backup may be corrupt or impossible to decrypt, but the search for an edit may not need it.
+        # This search may have failed on an old backup that is corrupt or cannot be decrypted. Search for the edit to
+        # overwrite instead, which may not need that backup.
         return search.choose(scope, present)
     is_clear = choice.accident is not None and not choice.alternatives
     return choice if is_clear else search.choose(scope, present)
@@ -73,8 +78,8 @@ def _choose_by_selection(search: Search, selection: Scope, present: Present) -> 
     try:
         deletion = search.choose(selection, present)
     except errors.KeyUnavailable:
-        # An edit must not mask a deletion in a backup that cannot be decrypted, unless the user specified the edited
-        # object.
+        # A backup that cannot be decrypted may contain a deletion, and choosing an edit instead would hide that. So
+        # fall back to an edit only if the user specified the edited object.
         if selection.requests and _has_hit_named(change := search.choose(with_edits, present)):
             return change
         raise
@@ -93,10 +98,11 @@ def _has_hit_named(choice: StateChoice) -> bool:
 def _with_other_versions(
     choice: StateChoice, chosen: Accident, search: Search, scope: Scope, present: Present
 ) -> StateChoice:
-    """Add alternative restore points to `choice`.
+    """Add other restore points that the user may have meant to `choice`.
 
-    Only existing objects that the user specified or asked to overwrite are considered. Each alternative is the restore
-    point before another incident that affected these objects, and only the most recent relevant incidents are included.
+    An object that still exists may have been affected by several incidents, and the restore point before each of them
+    is an alternative. Only objects that the user specified or asked to overwrite are considered, and only their most
+    recent relevant incidents.
     """
     state = Losses(chosen.state_before, scope)
     wanted = state.at_end(lambda head: state.counts_edits(head.identity) or state.is_named_with_type(head.identity))

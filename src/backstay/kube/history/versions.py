@@ -26,7 +26,7 @@ from backstay.kube.values import KubernetesObject
 
 
 class Weight(IntEnum):
-    """How likely it is that the user wants the restore point before a given incident."""
+    """How likely it is that a given incident is the one that the user wants to undo."""
 
     NONE = 0
     LISTED = 1
@@ -34,9 +34,9 @@ class Weight(IntEnum):
 
 
 class VersionReview:
-    """A search for alternative versions of `objects`.
+    """A search for other versions of `objects` that the user may want to restore instead.
 
-    The objects come from `state`, which is the restore point before the `chosen` incident. The caller must pass in
+    The objects come from the restore point (`state`) before the selected incident (`chosen`). The caller must pass in
     incidents from newest to oldest.
     """
 
@@ -59,10 +59,10 @@ class VersionReview:
         self._changed: dict[bytes, set[str]] = {}
         """The fields of each object that were changed by the incidents reviewed so far."""
         self._overridden: set[bytes] = set()
-        """The keys of the objects for which only controller changes have been found so far."""
+        """The etcd keys of the objects for which all changes found so far were made by controllers."""
         differing = {obj.key for obj in objects if state.differs(obj, present(obj))}
-        # When a whole type is selected, review only the objects that would be replaced. If there are none, review all
-        # of them, because the user must want to undo a different change.
+        # When the user selects a whole resource type, review only the objects that the restore would replace. If it
+        # would not replace any, the user must want to undo a different change, so review all of them.
         relevant = (obj for obj in objects if not differing or obj.key in differing or obj.key in self._named)
         self._known = {obj.key: [obj] for obj in relevant if not revision_of(obj.json)}
         """The distinct versions of each object, starting with the version at the chosen restore point."""
@@ -73,7 +73,9 @@ class VersionReview:
         return self._is_backed_up(accident.last) and has_last_changes and (has_enough or not self._named)
 
     def weigh(self, accident: Accident) -> tuple[Weight, Version | None]:
-        """Rate the restore point before `accident`, and return the rating with the object version that determined it."""
+        """Rate how likely it is that the user wants the restore point just before the incident `accident`. Return the
+        rating and the object version that determined it.
+        """
         hit = [loss for key, loss in accident.versions.items() if key in self._known]
         weights = [(self._weigh(loss, accident), self._version(loss.object)) for loss in hit]
         for loss in hit:
@@ -85,7 +87,7 @@ class VersionReview:
         return max(weights, key=lambda pair: pair[0], default=(Weight.NONE, None))
 
     def chosen_version(self, other: Version | None) -> Version | None:
-        """Return the version of `other`'s object at the chosen restore point."""
+        """Given any version of an object, return the same object's version at the chosen restore point."""
         return None if other is None else self._version(self._known[other.object.key][0])
 
     def _weigh(self, loss: Loss, accident: Accident) -> Weight:
@@ -94,7 +96,8 @@ class VersionReview:
             return Weight.NONE
         is_overwritten = self._state.counts_edits(obj.identity)
         if is_overwritten and self._reaches_unnamed and accident.first.revision > self._chosen.last.revision:
-            # The chosen restore point would also undo the changes made between the two incidents.
+            # This incident is later than the chosen one. Restoring to the chosen point would also undo the changes made
+            # between the two, so treat this version as a plausible alternative.
             return Weight.PLAUSIBLE
         if not all(self._state.differs(obj, known.json) for known in self._known[obj.key]):
             return Weight.NONE
@@ -109,7 +112,9 @@ class VersionReview:
         return Weight.LISTED
 
     def _is_in_effect(self, loss: Loss) -> bool:
-        """Check whether `loss` changed a field that no later incident changed again."""
+        """Check whether the change in `loss` is still in effect, meaning that at least one of its fields was not
+        changed again by a later incident.
+        """
         return not self._fields_of(loss) <= self._changed[loss.object.key]
 
     def _fields_of(self, loss: Loss) -> set[str]:

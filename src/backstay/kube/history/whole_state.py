@@ -49,20 +49,26 @@ class WholeState:
     accident: str = ""
     accident_time: datetime | None = None
     version: Version | None = None
-    """The object version that distinguishes this restore point from the alternatives listed with it."""
+    """When several restore points are offered as alternatives, the version of the object that sets this one apart."""
     file: str = ""
     """The snapshot file that contains or precedes this restore point, if the source is a directory of snapshots."""
     earlier: EarlierChanges | None = None
     recent_source: str = ""
-    """The source of a restore point that is not in any backup: either `live` or a snapshot left by backstay 0.7.0."""
+    """Where to read the restore point if it is not in any backup: either `live` (the running etcd) or a snapshot left
+    by backstay 0.7.0.
+    """
     gap: Gap | None = None
-    """The unrecorded period between this restore point and the incident, if any."""
+    """The period between this restore point and the incident for which no changes were recorded, if there is one."""
     whole_accident: LostObjects | None = None
-    """All objects that the incident deleted, including those outside the selection, or None if the history does not show this."""
+    """All objects that the incident deleted, including those that the user did not select. None if they cannot be
+    determined from the revision history.
+    """
     revoked: frozenset[Reference] = frozenset()
-    """The objects that granted access and were deleted just before the incident, presumably on purpose."""
+    """Objects that granted access, such as role bindings, and were deleted just before the incident, presumably on purpose."""
     newer: LostObjects | None = None
-    """The deleted objects whose last version is newer than this restore point."""
+    """The deleted objects that were last written after this restore point, which therefore does not contain their final
+    version.
+    """
     passed_over: tuple[LostObjects, ...] = ()
     """The objects that were deleted in earlier incidents and are still missing."""
 
@@ -85,18 +91,18 @@ class StateChoice:
     """The incident that followed the `likely` restore point."""
     alternatives: tuple[WholeState, ...] = ()
     deleted_twice: Identity | None = None
-    """An object that was deleted more than once and has a different version at each candidate restore point."""
+    """An object that was deleted more than once, so that the candidate restore points each contain a different version of it."""
     other_versions: tuple[WholeState, ...] = ()
-    """Restore points that contain other versions of the specified objects. They are listed without a prompt, because
-    the user is unlikely to want them.
+    """Restore points that contain other versions of the specified objects. The user is unlikely to want these versions,
+    so they are only listed and the user is not asked to choose between them.
     """
     unsearched: str = ""
     """The reason the search for other versions stopped early."""
     is_after_last_backup: bool = False
     """Whether the incident started after the most recent backup of any kind."""
     reaches_present: bool = False
-    """Whether all changes between the source's last revision and the running etcd are known. Applies only if an
-    incident was found.
+    """Whether the search saw every change from the source's last revision up to the current state of etcd. Applies only
+    if an incident was found.
     """
     read_since: datetime | None = None
     """The time of the oldest backup that was searched. Applies only if no incident was found."""

@@ -202,10 +202,10 @@ class Objects(Closing):
     def seek(
         self, namespaces: Collection[str] | None = None, is_wanted: Callable[[Resource], bool] = lambda resource: True
     ) -> Seek:
-        """Return a `Selection.seek` function that skips unwanted keys.
+        """Return a function that lets a source skip unwanted keys, for use as `Selection.seek`.
 
-        It skips the known resources that `is_wanted` rejects, and namespaced objects outside `namespaces`. A source may
-        ignore the hint, so the caller must still filter the results.
+        It skips the known resources that `is_wanted` rejects, and namespaced objects outside `namespaces`. Sources are
+        not required to use the function, so the caller must still filter the results.
         """
         return KeyRanges(self.layout.prefixes, lambda: self._defined, is_wanted, namespaces).seek
 
@@ -235,8 +235,8 @@ class Objects(Closing):
     ) -> Iterator[KubernetesObject]:
         """Yield the selected objects, decoded and in key order.
 
-        If `choice` has no filter, all keys are included, as in `heads`. If `only` is given, other keys are not decoded.
-        If `sieve` is given, the values that it rejects are not decoded.
+        If `choice` has no filter, keys outside the API server's prefixes are included too. Two optional arguments avoid
+        unnecessary decoding: `only` lists the keys to decode, and `sieve` rejects values before they are decoded.
         """
         return self._decoded(choice, only, sieve)
 

@@ -26,7 +26,9 @@ def encode_excerpt(objects: Mapping[bytes, JsonObject]) -> bytes:
 
 
 def open_excerpt(objects: Mapping[bytes, JsonObject], like: Objects) -> Objects:
-    """Open `objects` as an in-memory source with the same Kubernetes release and key prefixes as `like`."""
+    """Open the given Kubernetes objects as an in-memory source. The Kubernetes release and key prefixes are copied from
+    the source `like`.
+    """
     store = OpenedStore(Path("excerpt"), bbolt.open_database(_database(objects)), ())
     return Objects(StoredSource(store), Settings(release=like.release, prefixes=like.layout.prefixes))
 

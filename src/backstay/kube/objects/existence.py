@@ -6,8 +6,8 @@ from backstay.kube.objects.cluster import Choice, Objects
 class Names:
     """An index of the object names in a source.
 
-    With `by_key`, each object is looked up directly by its key, which is faster for a file that has already been
-    listed. Lookups in `namespace` do not read other namespaces.
+    If `by_key` is set, each object is looked up directly by its etcd key, which is faster for a file that has already
+    been listed. If `namespace` is given, lookups in that namespace do not read any other namespace.
     """
 
     def __init__(self, objects: Objects, namespace: str | None = None, *, by_key: bool = False) -> None:
@@ -15,7 +15,11 @@ class Names:
         self._known: dict[tuple[str, str, str | None], set[str]] = {}
 
     def has(self, group: str, kind: str, namespace: str, name: str) -> bool:
-        """Check whether an object exists. Unless `by_key` is set, the first call for a kind lists the keys of that kind."""
+        """Check whether an object exists.
+
+        By default, the first call for a kind lists the etcd keys of that kind, and later calls reuse the list. If
+        `by_key` was set, each object is looked up individually instead.
+        """
         if self._by_key:
             objects, resource = self._objects, self._objects.resources.of_kind(group, kind)
             if resource is None or resource.namespaced is not bool(namespace):

@@ -19,10 +19,11 @@ from backstay.text.values import after_prefix
 
 
 class KeyRanges:
-    """The key ranges of the resources that `is_wanted` accepts. If `namespaces` is given, namespaced resources are
-    limited to those namespaces.
+    """The etcd key ranges of the resource types that the predicate `is_wanted` accepts. If `namespaces` is given, the
+    ranges of namespaced types cover only those namespaces.
 
-    `resources` is not called until the first `seek`, because most sources do not seek.
+    Most sources never call `seek`, so the list of resource types is not loaded (by calling `resources`) until the first
+    `seek`.
     """
 
     def __init__(
@@ -53,8 +54,8 @@ class KeyRanges:
         starts = sorted([*directories, *(f"{prefix}/".encode() for prefix in layout.prefixes)])
         bounds: list[bytes] = []
         for directory, (resource, prefix) in sorted(directories.items()):
-            # Never skip a directory that may hold objects of another resource. This is the case if it contains another
-            # resource's directory or is under two prefixes.
+            # Never skip a key prefix that may also hold objects of another resource. That can happen if another
+            # resource's prefix is nested inside it, or if it lies under two of the API server's prefixes.
             contained = bisect_left(starts, after_prefix(directory)) - bisect_left(starts, directory)
             below = sum(directory.startswith(f"{each}/".encode()) for each in layout.prefixes)
             if contained == below == 1:

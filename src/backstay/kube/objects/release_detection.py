@@ -89,7 +89,9 @@ class Evidence:
         self._youngest_in: dict[str, Release] = {}
         self._since: dict[str, dict[int, tuple[Release, str]] | None] = {}
         self._spent: set[bytes] = set()
-        """The envelope headers of types that cannot raise the detected release any further."""
+        """The protobuf envelope headers of the types that can be skipped, because they have no fields newer than the
+        Kubernetes release detected so far.
+        """
 
     def release(self) -> Release:
         """Return the Kubernetes release inferred from the values added so far."""
@@ -146,7 +148,9 @@ class Evidence:
             self._at_least(since)
 
     def _is_spent(self, name: str) -> bool:
-        """Check whether a protobuf message type has no fields newer than the release detected so far."""
+        """Check whether a protobuf message type can no longer indicate a newer Kubernetes release, because none of its
+        fields is newer than the release detected so far.
+        """
         return self._lowest is not None and self._youngest(name) <= self._lowest
 
     def _since_of(self, name: str) -> dict[int, tuple[Release, str]] | None:
@@ -160,8 +164,8 @@ class Evidence:
             if message is None:
                 self._since[name] = None
             else:
-                # Nested type names are not stored and may have changed, so only fields that are newer than their type
-                # are used as evidence.
+                # The stored data does not include the names of nested types, and a type may have been renamed between
+                # releases. A field is therefore evidence of a release only if it was added later than its type.
                 young = {number: since for number, since in message.since_of_fields().items() if since > message.since}
                 self._since[name] = {
                     field.number: (

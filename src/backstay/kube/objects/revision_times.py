@@ -31,7 +31,9 @@ _TIMES = (
 )  # fmt: skip
 _NEVER = "9999"
 _NEARBY_REVISIONS = 5000
-"""A running cluster almost always writes a Lease and an Event within this many revisions."""
+"""How many revisions to search back for a timestamp. A running cluster almost always writes a Lease and an Event within
+this many revisions.
+"""
 
 
 class Moments(NamedTuple):
@@ -68,8 +70,8 @@ def moments_around(objects: Objects, revisions: Iterable[Revision]) -> dict[Revi
 
 
 def _records_around(objects: Objects, selection: Selection, revision: Revision) -> Iterator[Record]:
-    """Return the key-value records in `selection`. Old records may be skipped, but the last put at or before `revision`
-    is always included.
+    """Return the records of the selected keys, starting no later than the last put at or before `revision`. Older
+    records may be omitted.
     """
     source = objects.source
     first = Revision(max(revision - _NEARBY_REVISIONS, source.compact_revision + 1))
@@ -82,7 +84,9 @@ def _records_around(objects: Objects, selection: Selection, revision: Revision) 
 
 
 def _previous_lease(objects: Objects, record: Record) -> KeyValue | None:
-    """Return the version of a Lease before `record`, or None if it is not stored or `record` is an Event."""
+    """Return the previous version of the Lease in `record`. Return None if that version is not stored, or if the record
+    is an Event rather than a Lease.
+    """
     identity = objects.layout.identify(record.item.key)
     if record.item.version == 1 or identity is None or identity.group_resource != _LEASES:
         return None
@@ -95,10 +99,11 @@ def _previous_lease(objects: Objects, record: Record) -> KeyValue | None:
 def _moments_by(
     objects: Objects, clock: Iterator[_Tick], wanted: Sequence[Revision]
 ) -> Iterator[tuple[Revision, Moments]]:
-    """Yield time bounds for each wanted revision from a stream of Lease or Event writes.
+    """Estimate when each wanted revision was written, using the timestamps in a stream of Lease or Event writes. Yield
+    each revision with its earliest and latest possible time.
 
-    The lower bound comes from the last write at or before the revision, and the upper bound from the first later write
-    that has a reliable timestamp.
+    The earliest time comes from the last write at or before the revision. The latest time comes from the first later
+    write that has a reliable timestamp.
     """
     waiting = deque(wanted)
     passed: dict[Revision, str] = {}
@@ -128,7 +133,7 @@ def revision_at(objects: Objects, time: datetime) -> Revision | None:
         index = bisect_right(range(len(found)), wanted, key=partial(_next_write_time, objects, found))
         if index:
             return Revision(found[index].record.revision.main - 1 if index < len(found) else limit)
-        if found:  # All Leases are newer than `time`, but an Event may be older.
+        if found:  # All Lease records are newer than `time`. Try the Events before them, which may be old enough.
             limit = Revision(found[0].record.revision.main - 1)
     return None
 
@@ -162,7 +167,9 @@ def _ticks(records: Iterator[Record], *, remembers: bool) -> Iterator[_Tick]:
 
 
 def _next_write_time(objects: Objects, ticks: Sequence[_Tick], index: int) -> str:
-    """Return an upper bound for the time of `ticks[index]`: the first reliable timestamp at or after that index."""
+    """Return the latest time at which the record at `ticks[index]` can have been written. This is the first reliable
+    timestamp in that record or a later one.
+    """
     times = (_write_time(objects, *ticks[later]) for later in range(index, len(ticks)))
     return next(filter(None, times), _NEVER)
 

@@ -43,7 +43,7 @@ def check_operations(operations: Sequence[Any]) -> None:
 
 
 def growth_budget() -> SizeBudget:
-    """Return a size limit for the values that JSON patches add, copy or move in one object."""
+    """Return a budget that limits the total size of the values that JSON patches may add, copy or move within one object."""
     return SizeBudget(LARGEST_GROWTH, "the values that the patches add, copy or move")
 
 

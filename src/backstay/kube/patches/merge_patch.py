@@ -31,7 +31,9 @@ _TWO_KEYS = {"ports": ("protocol", "TCP"), "topologySpreadConstraints": ("whenUn
 these lists in its original position.
 """
 _REPLACED = (("imagePullSecrets",), ("ports",))
-"""The top-level lists of ServiceAccounts and EndpointSlices, which are replaced. Nested lists with the same names are merged."""
+"""The top-level lists that a patch replaces instead of merging: `imagePullSecrets` in ServiceAccounts and `ports` in
+EndpointSlices. Nested lists with the same names are still merged.
+"""
 
 
 def check_directives(patch: Any) -> None:

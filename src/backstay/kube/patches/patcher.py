@@ -17,10 +17,11 @@ _IDENTITY = (("apiVersion",), ("kind",), ("metadata", "name"), ("metadata", "nam
 
 
 class Patcher:
-    """The set of patches for one command.
+    """The patches that one command applies to Kubernetes objects.
 
-    `find_volume` looks up a PersistentVolume by name, as it will exist in the target cluster. When a namespace is being
-    copied, a patch target may also refer to the original namespace, `copied_from`.
+    `find_volume` looks up a PersistentVolume by name and returns it as it will exist in the target cluster. If a
+    namespace is being copied, `copied_from` is the original namespace, and a patch may also use that name to select its
+    objects.
     """
 
     def __init__(
@@ -36,9 +37,11 @@ class Patcher:
     ) -> JsonObject:
         """Patch an object that the user selected, and record which patches matched.
 
-        If `is_revision` is set, the object is a rollout revision, and a patch applies only if its target specifies a
-        kind. If `obj` is the exported form of `stored`, a patch may also remove or replace fields that exist only in
-        `stored`.
+        `is_revision` indicates that the object is a rollout revision. Only patches whose target specifies a kind apply
+        to such an object.
+
+        If `obj` has been cleaned up for export, `stored` is the original object. A patch may then also remove or
+        replace fields that exist only in the original.
         """
         patches = [
             patch for patch in self._targeting(identity, obj) if not is_revision or "kind" in patch.target.patterns

@@ -56,10 +56,13 @@ def draw(sections: Sequence[Section], options: Options, context: Context) -> str
 
 
 def drawn(sections: Iterable[Section], options: Options, context: Context, arrange: Arrange) -> Iterator[str]:
-    """Render the same output as `draw` as a stream of chunks. The items of each section are iterated only once."""
+    """Render the same tables as the `draw` function, but yield the text in chunks. The items of each section are
+    iterated only once.
+    """
     with_namespace = is_later = False
     for section in sections:
-        # Like `kubectl`, keep the namespace column in every section after the first namespaced kind, even if it is empty there.
+        # Once a namespaced kind has been printed, keep the namespace column in all later sections, even where it is
+        # empty. `kubectl` does the same.
         with_namespace = with_namespace or (options.with_namespace and section.namespaced)
         items = iter(section.items)
         first = next(items, None)

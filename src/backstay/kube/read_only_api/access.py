@@ -67,10 +67,10 @@ def refusal(verb: str, group: str, resource: str, subresource: str, *, show_secr
 
 
 def review(kind: Resource, body: bytes, resources: Iterable[Resource], *, show_secrets: bool) -> JsonObject:
-    """Return the response to one of the `REVIEWS`, or raise `Failure` if the request is malformed.
+    """Respond to an identity or access review request (see `REVIEWS`). Raise `Failure` if the request is malformed.
 
-    Permissions are reported for full objects, not tables. If k9s were told that it can list Secrets, it would display
-    the subsequent denial as an empty list.
+    The response reports whether the client may read full objects, not whether it may list them as a table. Otherwise,
+    k9s would assume that it can list Secrets, and would display an empty list when its request is denied.
     """
     answer: JsonObject = {"kind": kind.kind, "apiVersion": f"{kind.group}/v1", "metadata": {}}
     if kind == _SELF:

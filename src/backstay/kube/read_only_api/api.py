@@ -121,7 +121,8 @@ class Api:
         if path == "/version":
             return Answer(_version(self._objects.release))
         if path == "/openapi/v3":
-            # Use a warning, because `kubectl explain` would not show the message of an error response.
+            # Return a warning instead of an error, because `kubectl explain` does not show the message of an error
+            # response.
             return Answer({"paths": {}}, [access.NO_SCHEMAS])
         if path not in _PLAIN:
             raise unknown_path()

@@ -156,8 +156,8 @@ def _stored_version(resource: Resource, objects: Objects) -> str | None:
 
 
 def _named(resource: Resource) -> Resource:
-    """Return `resource` with a kind, which clients require. If no CRD or object could be decoded, the kind is derived
-    from the singular name.
+    """Return `resource` with its kind filled in, because clients require a kind. The kind is unknown if no CRD or
+    object could be decoded, and is then derived from the resource's singular name.
     """
     return resource._replace(kind=resource.kind or resource.singular.capitalize())
 

@@ -104,7 +104,9 @@ class Additions:
         self._cascade = Cascade(())
         self._older: Addition | None = None
         self._users: dict[Reference, str] = {}
-        """The objects that a patch or an excluded object refers to, each mapped to a description of the referring object."""
+        """The objects that are still in use because a patch or an excluded object refers to them. Each is mapped to a
+        description of what refers to it.
+        """
 
     def find(self, plan: Plan, *, prunes: bool) -> None:
         """Find the objects that were added since the backup and record them in `plan.added`. Types that cannot be
@@ -146,7 +148,7 @@ class Additions:
         plan.added = list(listed.values())
 
     def _find_users(self, plan: Plan, present: Sequence[Addition]) -> Iterator[tuple[Reference, str]]:
-        """Yield the objects that patched or excluded objects refer to.
+        """Yield the objects that must not be pruned because a patched or excluded object refers to them.
 
         Patched and excluded objects intentionally differ from the source, so they may depend on objects that the source
         does not contain.
@@ -204,7 +206,9 @@ class Additions:
         return not controller_of(obj.living) and self._creator(obj) is Creator.NOBODY
 
     def _is_displaced(self, obj: Addition) -> bool:
-        """Check whether the object is a PersistentVolume that `--replace` unbinds from its PVC and deliberately retains."""
+        """Check whether the object is a PersistentVolume whose PVC was passed to `--replace`. The restore unbinds such
+        a volume from the PVC and deliberately keeps it.
+        """
         claim = claim_named_by(obj.living) if obj.identity.kind == "PersistentVolume" else None
         return claim is not None and Reference("", "PersistentVolumeClaim", *claim) in self._wanted.replaceable
 
@@ -213,14 +217,14 @@ class Additions:
         return bool(name) and is_terminating(self._living.referred(Reference("", "Namespace", "", name)))
 
     def _is_older(self, obj: Addition) -> bool:
-        """Check whether the object was last written at or before the source's revision, in which case a complete source
-        would contain it.
+        """Check whether the object was last written at or before the source's revision. If so, the object already
+        existed when the source was saved, so a complete source would contain it.
         """
         version = text(obj.living, "metadata", "resourceVersion")
         return version.isdecimal() and int(version) <= self._objects.revision
 
     def _creator(self, obj: Addition) -> Creator:
-        """Determine who created the object. A terminating object is classified like any other, because it is still in effect."""
+        """Determine who created the object. The deletion timestamp is ignored, because a Terminating object is still in effect."""
         identity, metadata = obj.identity, mapping(obj.living, "metadata")
         whole = {**obj.living, "metadata": {**metadata, "deletionTimestamp": ""}}
         creator = creator_of(identity, whole, left_out(identity, whole, self._context), self._context)

@@ -21,8 +21,8 @@ def waiting_text(blocker: Step) -> str:
 
 
 def settle_exclusions(plan: Plan, stays_missing: Callable[[Reference], bool]) -> None:
-    """Handle objects that refer to a missing, excluded object. They are skipped if they cannot be restored without it,
-    and otherwise cause a warning.
+    """Handle objects that refer to an object that is both missing from the cluster and excluded from the restore. Skip
+    those that cannot be restored without the missing object, and warn about the others.
     """
     users: dict[Reference, Step] = {}
     for step in (step for step in plan.steps if step.may_be_created or (step.is_awaited and step.is_expected)):
@@ -41,9 +41,10 @@ def settle_exclusions(plan: Plan, stays_missing: Callable[[Reference], bool]) ->
 
 
 def settle_unreadable(plan: Plan, living: Living) -> None:
-    """Skip the custom resources that may be the owner of a missing, undecodable object.
+    """Skip custom resources that may own a deleted object whose backup cannot be decoded.
 
-    If such a resource were restored, its Kubernetes operator would replace the undecodable object with a new one.
+    That object cannot be restored. If its owner were restored without it, the owner's Kubernetes operator would create
+    a new object in its place.
     """
     lost = {
         step.identity.namespace: step.reference
@@ -75,10 +76,10 @@ def hold_back_blocked(plan: Plan) -> None:
 
 
 def hold_back_for_finalizers(plan: Plan, held: Sequence[Obstacle]) -> None:
-    """Remove the objects that are blocked by finalizers from the plan, and defer all workloads.
+    """Remove the objects that are blocked by finalizers from the plan, and postpone the restore of all workloads.
 
-    One of the workloads may be the missing controller for a finalizer. If it were restored, it would immediately delete
-    the resources that belong to the terminating objects.
+    A finalizer may be stuck because its controller is missing, and one of the workloads may be that controller. Once
+    restored, it would run the finalizer and immediately delete the resources that belong to the terminating objects.
     """
     reasons = {obstacle.reference: f"blocked by {', '.join(foreign_finalizers(obstacle.living))}" for obstacle in held}
     reasons |= {Reference.to(one.container): f"it is waiting for {one.reference}" for one in held if one.container}
@@ -96,7 +97,7 @@ def hold_back_for_finalizers(plan: Plan, held: Sequence[Obstacle]) -> None:
 
 
 def drop_unused_revisions(plan: Plan) -> None:
-    """Skip the rollout revisions whose workloads will not be restored."""
+    """Skip the rollout history of workloads that will not be restored."""
     staying = {step.reference for step in plan.steps if step.action is Action.CONFLICT or step.problem}
     for step in plan.of(Action.CREATE):
         if step.creator is Creator.HISTORY and any(owner in staying for _, owner in step.owners):
@@ -104,7 +105,7 @@ def drop_unused_revisions(plan: Plan) -> None:
 
 
 def drop_surplus_pods(plan: Plan) -> None:
-    """Limit the number of expected pods to the replica count of a patched workload."""
+    """If a patch reduces a workload's replica count, do not expect its surplus pods to be recreated."""
     steps = {step.reference: step for step in plan.steps}
     expected = Counter[Reference]()
     for pod in plan.steps:

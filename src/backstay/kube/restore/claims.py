@@ -33,7 +33,9 @@ class Claims:
         }
 
     def settle(self) -> None:
-        """Set `fate` and `volume` for each PVC that will be created or that exists without its original disk."""
+        """Predict what will happen to each PVC's data (`fate`) and which volume the PVC must be bound to (`volume`).
+        This covers PVCs that will be created and existing PVCs that no longer have their original disk.
+        """
         for step in self._plan.of(Action.CREATE, Action.KEEP, Action.CONFLICT):
             old = text(step.unpatched or step.stored, "spec", "volumeName")
             if step.identity.group_resource != "persistentvolumeclaims":
@@ -50,7 +52,9 @@ class Claims:
         self._plan.warnings += self._volumes_on_nodes()
 
     def _note(self, claim: Step, old: str, fate: Fate | None, volume: str) -> None:
-        """Record the predicted outcome for a PVC. A `fate` of None means that the PVC already has its original disk."""
+        """Record what the restore is expected to do to a PVC's data. `fate` is that outcome, or None if the PVC already
+        has its original disk.
+        """
         claim.fate, claim.volume = fate, volume
         if not old:
             return

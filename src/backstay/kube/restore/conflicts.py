@@ -74,7 +74,8 @@ def differences(
     # Ignore addresses and volumes when restoring to a different cluster.
     compare = drift if context.keeps_addresses else written_fields
     fields = compare(identity, stored, living, context)
-    # Report the live `volumeName`, which the comparison strips when the target is a different cluster.
+    # The comparison strips `volumeName` if the target is a different cluster, so put the live value back for the
+    # report.
     if volume := text(living, "spec", "volumeName"):
         fields = tuple(field._replace(after=volume) if field.path == "spec.volumeName" else field for field in fields)
     return without_completions(identity, fields) if is_patched else fields
@@ -107,11 +108,11 @@ def is_unfinished(living: JsonObject) -> bool:
 
 
 def is_recreation(stored: JsonObject, living: JsonObject) -> bool:
-    """Check whether `living` is a replacement for `stored` and has not been adopted by another controller. For example,
-    an earlier restore may have created it.
+    """Check whether the live object `living` is a recreated version of the backed-up object `stored`, for example from
+    an earlier restore. It does not count if a different controller has adopted it.
 
-    A replacement is treated as having the same dependencies and owners as `stored`. Otherwise, rerunning the command
-    would overlook the objects that the first attempt could not restore, and exit with status 0.
+    A recreated object is treated as having the same dependencies and owners as the backed-up object. Otherwise,
+    rerunning the command would overlook the objects that the first attempt could not restore, and exit with status 0.
     """
     before, now = (
         (text(owner, "kind"), text(owner, "name")) for owner in (controller_of(stored), controller_of(living))
@@ -121,11 +122,11 @@ def is_recreation(stored: JsonObject, living: JsonObject) -> bool:
 
 
 def has_come_back(needed: KubernetesObject | None, living: JsonObject, context: ExportContext) -> bool:
-    """Check whether a dependency may have been recreated by an earlier restore, in which case its own dependencies may
-    still be missing.
+    """Check whether an earlier restore may have recreated an object that another object depends on. If so, the
+    recreated object's own dependencies may still be missing.
 
-    Apart from namespaces, built-in cluster-scoped objects such as classes, ClusterRoles and CRDs are ignored, because
-    another cluster can have its own identical versions.
+    The result is False for built-in cluster-scoped objects other than namespaces, such as classes, ClusterRoles and
+    CRDs. Another cluster can have identical versions of these without any restore.
     """
     if needed is None or needed.json is None or not is_recreation(needed.json, living):
         return False

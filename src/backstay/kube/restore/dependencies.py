@@ -49,7 +49,9 @@ _NOT_AGGREGATED = (
 
 
 class Confinement:
-    """A filter for objects that are restored only as dependencies. It prevents them from affecting unrelated objects."""
+    """Adjusts objects that are restored only because other objects depend on them, so that they do not affect the rest
+    of the cluster. For example, such a PriorityClass does not become the default.
+    """
 
     def __init__(self, objects: Objects, living: Living, served: Served) -> None:
         self._objects, self._living, self._served = objects, living, served
@@ -69,7 +71,8 @@ class Confinement:
     def is_aggregated(self, obj: JsonObject) -> bool:
         """Check whether the object is a ClusterRole whose rules are aggregated into another role.
 
-        A selector can also match a role because a label is absent.
+        The role does not need a particular label for this, because an aggregation selector can also match on the
+        absence of a label.
         """
         return text(obj, "kind") == "ClusterRole" and any(self._matching(obj))
 
@@ -123,8 +126,8 @@ def _without_marks(obj: JsonObject, part: str, is_mark: Callable[[str, str], boo
 
 
 class Lacks:
-    """A search for the dependencies of restored objects that will still be missing after the plan runs. The planner
-    reports excluded objects separately.
+    """Finds objects that the restored objects depend on, but that will still be missing after the restore. Excluded
+    objects are reported separately by the planner.
     """
 
     def __init__(

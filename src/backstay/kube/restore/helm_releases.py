@@ -50,10 +50,12 @@ def keep_releases_whole(plan: Plan, objects: Objects, living: Living, helm_optio
                 raise
             continue
         if not present or any(record.get("data") == present[-1].get("data") for record in stored):
-            # Helm has not changed the release since the backup, although newer release records may have been deleted.
+            # The latest release record is missing or is also in the backup. Helm has therefore not changed the release
+            # since the backup, although newer release records may have been deleted.
             continue
         name = f"the Helm release {release.name} in {release.namespace}"
-        # A partial snapshot contains only the release records that an earlier restore replaced.
+        # If the source is a partial snapshot, it contains only the Helm release records that an earlier restore
+        # replaced, not the release's full history.
         if is_excerpt(objects):
             has_moved_on = bool(stored) and revision_of(present[-1]) >= revision_of(stored[-1])
             advice = (
@@ -93,7 +95,7 @@ def keep_releases_whole(plan: Plan, objects: Objects, living: Living, helm_optio
 
 
 def _leave_children(plan: Plan, absent: set[Reference]) -> None:
-    """Stop expecting the pods and Endpoints of objects that will not be created."""
+    """Do not wait for pods and Endpoints to appear if their owner will not be restored."""
     for step in plan.steps if absent else ():
         if step.is_awaited and not absent.isdisjoint((step.workload, *deleted_with(step.identity, step.stored))):
             step.why, step.is_expected = "its owner is not restored", False
@@ -112,8 +114,8 @@ def _records(release: HelmRelease, candidates: Iterable[JsonObject]) -> list[Jso
 def _goes_back_whole(
     release: HelmRelease, steps: list[Step], added: list[Addition], stored: list[JsonObject], present: list[JsonObject]
 ) -> bool:
-    """Check whether the plan covers every release record and every object that differs between the backed-up and
-    current revisions.
+    """Check whether the plan rolls the Helm release back completely. It must cover all of Helm's release records, and
+    every object that differs between the backed-up and current revisions of the release.
     """
     old, new = manifests_of(stored[-1]) if stored else [], manifests_of(present[-1])
     if old is None or new is None:

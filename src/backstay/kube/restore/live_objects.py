@@ -31,17 +31,20 @@ can take as long as a webhook timeout.
 
 @dataclass(slots=True)
 class Forecast:
-    """The expected changes to the cluster by the time the restore starts writing. `namespaces` will have been deleted,
-    and `objects` modified or deleted.
+    """The changes that are expected to happen in the cluster before the restore starts writing. `namespaces` lists the
+    namespaces that will be deleted. `objects` maps each affected object to its new version, or to None if it will be
+    deleted.
     """
 
     namespaces: Collection[str] = ()
     objects: dict[Reference, JsonObject | None] = field(default_factory=dict)
 
     def of(self, reference: Reference, present: JsonObject | None) -> JsonObject | None:
-        """Return the expected future version of an object, or None if it will not exist.
+        """Return an object as it is expected to be when the restore starts writing, or None if it will not exist by
+        then.
 
-        An object that is already Terminating is kept, so that the plan can report what the deletion is waiting for.
+        An object that is already Terminating is still returned, so that the plan can report what its deletion is
+        waiting for.
         """
         is_doomed = reference.namespace in self.namespaces and not is_terminating(present)
         return self.objects.get(reference, None if is_doomed else present)
@@ -63,7 +66,9 @@ class Living:
 
     @contextmanager
     def assuming(self, forecast: Forecast) -> Iterator[None]:
-        """Apply `forecast` to the objects that are read within the context."""
+        """Within the `with` block, return objects as they are expected to be when the restore starts writing.
+        `forecast` describes the expected changes.
+        """
         self._forecast = forecast
         try:
             yield
@@ -133,7 +138,9 @@ class Living:
             return {}
 
     def referred(self, reference: Reference) -> JsonObject | None:
-        """Look up a referenced object as `read` does, but also return an empty mapping if its type is unavailable."""
+        """Return the live object for `reference`, or None if it does not exist. Return an empty mapping if the user is
+        not allowed to read the object or its resource type is unavailable.
+        """
         try:
             return self.read(reference)
         except TypeUnavailable:

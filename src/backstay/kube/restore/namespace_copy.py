@@ -63,7 +63,7 @@ class NamespaceCopy:
         """Yield the notes to show the user for an object in the new namespace. `obj` has the user's patches applied."""
         reference = Reference.to(identity)
         if reference not in self.notes:
-            return  # This is a class or CRD that both namespaces share.
+            return  # The object is a cluster-scoped class or a CRD, which the original namespace and its copy share.
         yield from self.notes[reference]
         if reference in self.suspended and is_true(obj, "spec", "suspend"):
             yield "is suspended so that the same jobs do not run in both the copy and the original"
@@ -175,7 +175,8 @@ def _rename(identity: Identity, obj: JsonObject, old: str, new: str) -> None:
         if subject.get("namespace") == old:
             subject["namespace"] = new
     if not is_of_kubernetes(identity.group):
-        obj.pop("status", None)  # The status may refer to external resources that belong to the original.
+        # The status may refer to external resources that belong to the original object, not to this copy.
+        obj.pop("status", None)
 
 
 def _release(identity: Identity, obj: JsonObject) -> list[str]:
@@ -208,12 +209,14 @@ def _suspend(identity: Identity, obj: JsonObject) -> bool:
 
 
 def _untrack(identity: Identity, obj: JsonObject) -> list[str]:
-    """Remove the instance label, which could cause Argo CD to prune the copied object as part of the original
-    application.
+    """Remove Argo CD's instance label from a copied object. With the label, Argo CD could treat the copy as part of the
+    original application and prune it.
 
-    Objects with an owner keep the label, because Argo CD does not prune them and workloads use the label to select
-    their pods and revisions. Standalone pods also keep it, because Services may select on it, and a note about them is
-    returned.
+    Two kinds of object keep the label:
+
+    * Objects with an owner. Argo CD does not prune them, and workloads use the label to select their pods and
+      revisions.
+    * Standalone pods, because Services may select them by the label. A note about this is returned.
     """
     labels = mapping(obj, "metadata", "labels")
     if gitops.INSTANCE_LABEL not in labels or mappings(obj, "metadata", "ownerReferences"):

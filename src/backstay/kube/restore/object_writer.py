@@ -66,9 +66,10 @@ class Writer:
         self._uids: dict[Reference, str] = {}
 
     def expect(self, steps: Iterable[Step]) -> None:
-        """Register the steps that will be written next, and clear the cached owners.
+        """Register the steps that will be written next, and clear the cache of owner objects.
 
-        Owners must be looked up again because an object that refers to a deleted owner would be garbage-collected.
+        An owner may have been deleted since it was cached. Kubernetes would garbage-collect a restored object that
+        refers to a deleted owner, so owners must be looked up again.
         """
         self._coming = {step.reference for step in steps if step.may_be_created}
         self._uids.clear()
@@ -105,8 +106,8 @@ class Writer:
         return True
 
     def write(self, step: Step) -> None:
-        """Execute one step and record the outcome in it. If an owner has not been created yet, `link` completes the
-        step later.
+        """Execute one step of the restore plan and record the outcome in `step`. If the object's owner has not been
+        created yet, the owner reference is added later by `link`.
 
         Raise `NotYet` for a temporary failure, or `Refused` if the object is rejected.
         """
@@ -134,7 +135,7 @@ class Writer:
         if step.is_done or not step.action.writes:
             return
         with self._type_of(step) as endpoint:
-            # If the object no longer exists, the verification stage recreates it.
+            # Skip an object that no longer exists. The verification stage will recreate it.
             if (found := self._read(step, endpoint)) is not None:
                 self._add_owners_and_managers(step, endpoint, found, self._owners(step))
 
@@ -224,9 +225,10 @@ class Writer:
         self._remember(step, found)
 
     def _complete_successor(self, step: Step, endpoint: Endpoint, found: JsonObject, uids: Mapping[str, str]) -> None:
-        """Update a recreated object to match the source.
+        """Update an object that a controller has just recreated so that it matches the backup source.
 
-        This is needed if the restore removed a blocking object and a controller immediately created a new one.
+        This is needed if the restore deleted an object that was in its way, and a controller immediately created a
+        replacement.
         """
         step.living = found
         step.is_created = True
@@ -281,8 +283,8 @@ class Writer:
     def _add_owners_and_managers(
         self, step: Step, endpoint: Endpoint, living: JsonObject, uids: Mapping[str, str]
     ) -> None:
-        """Add the owner references and then restore `managedFields`, so that the object stays marked as unfinished
-        until it has its owners.
+        """Add the object's owner references, and then restore its `managedFields`. The order matters because restoring
+        `managedFields` removes the marker that identifies the object as not fully restored.
         """
         for _ in range(_TRIES):
             owners = linked_owners(step, living, lambda owner: {"metadata": {"uid": self._uids.get(owner, "")}})
@@ -341,9 +343,10 @@ class Writer:
             raise NotYet("a controller has created the PVC, but it is not bound yet")
 
     def _free_content(self, snapshot: Step) -> None:
-        """Release the VolumeSnapshotContent of a deleted snapshot so that it can be rebound.
+        """Unbind a VolumeSnapshotContent from its deleted VolumeSnapshot so that the restored VolumeSnapshot can bind
+        to it.
 
-        This is skipped if the snapshot now exists, because the content may already be bound to it.
+        Do nothing if the VolumeSnapshot exists again, because the two may already be bound.
         """
         version, identity = text(snapshot.body, "apiVersion"), snapshot.identity
         own, endpoint = (self._served.find(version, kind) for kind in (identity.kind, "VolumeSnapshotContent"))
@@ -371,8 +374,8 @@ class Writer:
 
 
 def _was_released(obstacle: Obstacle) -> bool:
-    """Check whether the blocking object had its finalizer removed and does not hold data. A GitOps tool may recreate
-    such an object immediately.
+    """Check whether an object that blocked the restore has had its finalizer removed. Objects that hold data are
+    excluded. Once the finalizer is gone, a GitOps tool may recreate the object immediately.
     """
     return obstacle.kind is ObstacleKind.FINALIZER and obstacle.identity.kind not in HOLD_DATA
 

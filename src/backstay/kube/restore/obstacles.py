@@ -47,8 +47,8 @@ class ObstacleSearch:
         self._is_other_cluster = is_other_cluster
 
     def find(self, plan: Plan) -> list[Obstacle]:
-        """Return the objects that block `plan`. If a blocking object must not be replaced, the reason is stored in its
-        step's `remedy`.
+        """Return the existing objects that prevent `plan` from being carried out. If one of them must not be replaced,
+        the reason is saved in the `remedy` field of that object's step.
         """
         found = [obstacle for step in plan.steps if (obstacle := self._of_step(step, plan))]
         for step in plan.of(Action.CREATE):
@@ -78,8 +78,10 @@ class ObstacleSearch:
         return found
 
     def volumes_behind(self, obstacles: Sequence[Obstacle]) -> Iterator[str]:
-        """Yield the volumes whose disks would be deleted once `obstacles` no longer block the deletion of their
-        namespaces. Volumes outside the selection are included.
+        """Yield the volumes whose disks would be deleted if `obstacles` were removed.
+
+        An obstacle can block the deletion of its namespace. Removing it lets that deletion finish, which deletes the
+        namespace's PVCs. The result includes volumes that the user did not select for the restore.
         """
         namespaces = {obstacle.identity.namespace for obstacle in obstacles if obstacle.holds_namespace}
         for claim in (claim for namespace in namespaces for claim in self._living.of_kind(_CLAIM, namespace)):
@@ -153,9 +155,9 @@ class ObstacleSearch:
         return obstacle
 
     def _cautions(self, step: Step, plan: Plan) -> Iterator[str]:
-        """Yield the checks that the user must make before the object is replaced.
+        """Yield the checks that the user must make before the live object is deleted and recreated.
 
-        If overwriting an object would require the user's confirmation, deleting it does too.
+        This needs the user's confirmation in every case in which overwriting the object would.
         """
         if step.stops_replicas:
             yield "check that the replicas added since the backup can be stopped safely"
@@ -237,10 +239,10 @@ class ObstacleSearch:
 
 
 def hold_outgrown_claims(obstacles: Sequence[Obstacle]) -> None:
-    """Prevent a PVC from being replaced on its own if its StatefulSet now requests more storage than the original
-    volume has.
+    """Prevent a PVC from being replaced without its StatefulSet if the PVC's original volume has become too small.
 
-    Such a PVC can only be replaced together with the StatefulSet, even if the user allowed the PVC to be replaced.
+    This is the case if the StatefulSet now requests more storage than that volume has. The PVC can then only be
+    replaced together with the StatefulSet, even if the user allowed the PVC to be replaced.
     """
     others = {obstacle.reference: obstacle for obstacle in obstacles}
     for claim in obstacles:
@@ -267,10 +269,11 @@ def requested_size(identity: Identity, statefulset: JsonObject, claim: Reference
 
 
 def after_removal(obstacle: Obstacle) -> JsonObject | None:
-    """Return the version of a blocking object that the plan should assume after its removal, or None if it will no
-    longer exist.
+    """Predict the state of an object that blocks the restore after it has been removed. Return None if the plan should
+    assume that the object no longer exists.
 
-    A PersistentVolume is kept in the result, because a missing volume would suggest that its disk had been deleted.
+    A PersistentVolume is treated as still existing, because the plan would otherwise conclude that its disk had been
+    deleted.
     """
     if obstacle.identity.kind not in ("PersistentVolume", *CONTAINERS):
         return None

@@ -49,10 +49,10 @@ def is_missed(obj: KubernetesObject, context: ExportContext) -> bool:
 
 
 def without_leftovers(missing: Sequence[KubernetesObject], ending_namespaces: Set[str]) -> list[KubernetesObject]:
-    """Filter out the objects in namespaces that were already being deleted, unless the namespace itself is also in
-    `missing`.
+    """Remove the objects from `missing` that cannot be restored because their namespace was already being deleted.
 
-    These objects can only be restored together with their namespace.
+    Such objects can be restored only together with their namespace, so they are kept if the namespace is also in
+    `missing`.
     """
     lost_earlier = ending_namespaces - {obj.identity.name for obj in missing if obj.identity.kind == "Namespace"}
     return [obj for obj in missing if obj.identity.namespace not in lost_earlier]
@@ -64,7 +64,7 @@ def naming(objects: Sequence[KubernetesObject]) -> list[str]:
 
 
 def uncovered(objects: Sequence[KubernetesObject], named: Sequence[KubernetesObject]) -> list[Identity]:
-    """Return the identities of the `objects` that a restore of `named` would not select."""
+    """Return the identities of those `objects` that would not be covered by restoring the objects in `named`."""
     selected = _outermost(named)
     return [identity for identity in _outermost(objects) if identity not in selected]
 

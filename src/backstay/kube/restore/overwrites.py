@@ -1,5 +1,5 @@
-"""Distinguish conflicts that the incident caused from changes that users made afterwards. Only the former are offered
-for overwriting.
+"""Decide whether an object differs from the backup because of the incident or because a user changed it afterwards. The
+restore offers to overwrite the object only in the first case.
 """
 
 from backstay.kube.helm import release_of
@@ -11,9 +11,10 @@ from backstay.kube.safe_access import text
 
 
 def mark_later_work(plan: Plan, reach: Reach | None) -> None:
-    """Set `is_later_work` on the conflicts where an overwrite would discard changes made after the incident.
+    """Flag the conflicts in which overwriting the live object would discard changes made after the incident, by setting
+    `is_later_work`.
 
-    `reach` is None if no history is available.
+    `reach` describes the extent of the incident, and is None if no history is available.
     """
     conflicts = [step for step in plan.of(Action.CONFLICT) if step.living and step.fields]
     is_open = any(plan.of(Action.CREATE, Action.FINISH)) or any(map(_is_lost, conflicts))
@@ -38,10 +39,10 @@ def _open_conflicts(plan: Plan) -> list[Step]:
 
 
 def offered_overwrites(plan: Plan, *, knows_accident: bool) -> list[Step]:
-    """Return the conflicts to offer for overwriting as part of a complete restore.
+    """Return the conflicting objects that backstay should offer to overwrite to complete the restore.
 
-    Without history, an edit found alongside a deletion may be unrelated to the incident. It is then offered only if the
-    user specified the object or nothing was deleted.
+    Without revision history, there is no way to tell whether an edit was part of the same incident as a deletion. An
+    edited object is then offered only if the user specified it or if nothing was deleted.
     """
     conflicts = _open_conflicts(plan)
     replacements = [step for step in conflicts if is_recreation(step.stored, step.living or {})]
@@ -70,9 +71,10 @@ def _is_same_object(step: Step) -> bool:
 
 
 def _is_lost(step: Step) -> bool:
-    """Check whether the object was replaced by a new one that does not contain later work.
+    """Check whether the object was recreated and the new object contains no later work to preserve.
 
-    This is the case if the new object has not been edited since its creation, or if it differs in immutable fields.
+    This is assumed if the new object has not been edited since it was created, or if its immutable fields differ from
+    the backup.
     """
     living = step.living or {}
     return is_recreation(step.stored, living) and (bool(step.fixed_fields) or not is_edited_since_creation(living))

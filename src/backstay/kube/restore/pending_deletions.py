@@ -73,7 +73,7 @@ def _reserve_volumes(api: ApiServer, plan: Plan) -> None:
     for step in plan.of(Action.CREATE, Action.FINISH):
         volume = text(step.body, "spec", "volumeName")
         if volume and step.identity.kind == "PersistentVolumeClaim" and step.obstacle is None:
-            # The reservation is retried, and any error reported, when the PVC is written.
+            # Ignore errors for now. When the PVC is written, the volume is reserved again and any error is reported.
             with suppress(WriteFailure, TypeUnavailable):
                 reserve_volume(api, volume, step.identity)
 
@@ -88,9 +88,10 @@ def _retain_each(api: ApiServer, names: Iterable[str]) -> Iterator[str]:
 
 
 def _with_dependents(api: ApiServer, served: Served, obstacles: Sequence[Obstacle]) -> list[Obstacle]:
-    """Return the blocking objects whose deletion may cause other objects to be garbage-collected.
+    """Return the blocking objects that may own other objects. Deleting such an object may cause Kubernetes to
+    garbage-collect its dependents.
 
-    If a type cannot be listed, assume that this applies to all candidates.
+    If a resource type cannot be listed, assume that every candidate has dependents.
     """
     candidates = [one for one in obstacles if not one.holds_namespace and one.identity.kind not in CONTAINERS]
     if not candidates:

@@ -82,7 +82,9 @@ _CLAIMS, _VOLUMES = "persistentvolumeclaims", "persistentvolumes"
 
 
 class Planner:
-    """A planner for restoring the `wanted` objects to the cluster described by `living` and `served`."""
+    """Plans the restore of the selected objects (`wanted`) to a cluster. `living` provides the objects that are in the
+    cluster now, and `served` provides the resource types that its API server supports.
+    """
 
     def __init__(
         self,
@@ -147,8 +149,8 @@ class Planner:
             self._consider(relative)
         while self._referred:
             needed = self._add_needed()
-            # Also restore the other dependents of an added owner, so that it does not replace them with new ones.
-            # Classes, volumes and CRDs are skipped because they have no such dependents.
+            # If an owner was added to the plan, restore its other dependents too. Otherwise, the owner would create new
+            # ones in their place. Classes, volumes and CRDs are skipped because they have no such dependents.
             self._add_dependents(
                 (step for step in needed if step.identity.namespace or not is_of_kubernetes(step.identity.group)),
                 is_dependency=True,
@@ -217,7 +219,8 @@ class Planner:
         living = step.living or {}
         if (step.creator is not Creator.NOBODY and step.action is not Action.OVERWRITE) or step.lacks_only_links:
             return ()
-        # Use the same comparison as the plan, which requires an existing PVC to have its original volume.
+        # Compare the objects in the same way as during planning, where an existing PVC matches only if it has its
+        # original volume.
         if step.action is Action.OVERWRITE:
             fields = differences(step.identity, step.stored, living, self.context)
         else:
@@ -258,8 +261,9 @@ class Planner:
             self._consider(obj, is_dependency=is_dependency)
 
     def _add_unselected(self) -> None:
-        """Add a skipped step for each object that is omitted from a copied namespace. Do the same for objects that the
-        user specified by name but that another option filters out.
+        """Add the objects that will be skipped to the plan. There are two kinds:
+        * objects that are omitted when a namespace is copied
+        * objects that the user specified by name but that another option filters out
         """
         for obj, why in self._wanted.not_copied:
             if self._wanted.selects(obj):
@@ -275,8 +279,12 @@ class Planner:
                 step.leave_out("it is not selected by -n, -l or --missing-in", self._living.referred(reference))
 
     def _add_needed(self) -> list[Step]:
-        """Add the dependencies that are missing from the cluster, may be missing their original disks, or were
-        recreated by an earlier restore. Return the new steps.
+        """Add a step to the plan for each dependency that needs attention, and return the new steps. A dependency needs
+        attention in these cases:
+
+        * It is missing from the cluster.
+        * It is a PVC or PersistentVolume that may no longer have its original disk.
+        * It was recreated by an earlier restore, so its own dependencies may still be missing.
         """
         known = len(self._steps)
         while self._referred:
@@ -286,7 +294,9 @@ class Planner:
             try:
                 living = self._living.read(reference)
             except TypeUnavailable:
-                living = None  # Treat the object as missing for now. Its own step handles the unavailable type.
+                # Treat the object as missing for now. The unavailable resource type is handled later, by the step that
+                # restores this object.
+                living = None
             if (
                 is_gone(living)
                 or self._storage.may_lack_old_disk(reference, living)
@@ -414,7 +424,8 @@ class Planner:
         self._referred.update(dict.fromkeys(self._access.justified(step, needs(identity, stored))))
         self._refer_to_services(identity.group, stored)
         self._referred.update(dict.fromkeys(self._access.justified(step, uses(identity, stored))))
-        # Include the PVCs of former replicas, because scaling up would otherwise create empty ones.
+        # Also restore the PVCs that a scale-down left behind. Otherwise, scaling the StatefulSet up again would create
+        # empty ones.
         if identity.group_resource == "statefulsets.apps":
             heads = self._objects.heads(Choice(self._objects.find(_CLAIMS), identity.namespace))
             claims = (head.identity for head in heads if is_claim_of_a_replica(identity, stored, head.identity.name))
@@ -423,10 +434,10 @@ class Planner:
             self._referred.update((owner, None) for _, owner in step.owners)
 
     def _origin(self, obj: KubernetesObject) -> tuple[Left | None, Creator]:
-        """Return the reason an export would omit the object, and who would recreate it.
+        """Return the reason why an export would omit the object, and which component would recreate the object.
 
-        Objects that the user specifies by name are normally written by the restore, even if a controller would recreate
-        them.
+        If the user specified the object by name, there is normally no such reason: the restore writes the object even
+        if a controller would recreate it.
         """
         if obj.problem is not None and obj.problem.code == "unknown-type":
             return Left.UNKNOWN, Creator.NOBODY
@@ -442,7 +453,9 @@ class Planner:
         return why, creator
 
     def _compare(self, step: Step, *, may_overwrite: bool = False) -> None:
-        """Plan an object that the restore writes itself, by comparing it with the live object if there is one."""
+        """Decide what to do with an object that backstay restores directly, by comparing it with the live object if
+        there is one.
+        """
         identity = step.identity
         if not self._make_body(step):
             return
@@ -474,8 +487,8 @@ class Planner:
         return not is_of_kubernetes(identity.group) and is_terminating(self._living.referred(definition_of(identity)))
 
     def _leave(self, step: Step, why: Left, *, may_overwrite: bool) -> None:
-        """Plan an object that an export would omit. Whether it is recreated automatically is checked either here or
-        after the writes.
+        """Plan the restore of an object that `kube export` would omit. Such an object may be recreated automatically,
+        which is checked either here or after the other objects have been written.
         """
         identity, creator = step.identity, step.creator
         living = step.living = self._living.of(step)
@@ -508,8 +521,8 @@ class Planner:
                 self._compare(step)
         else:
             if self.is_other_cluster:
-                # The backed-up object contains the original cluster's certificate, so only its controller may recreate
-                # it.
+                # The backed-up object contains the original cluster's certificate, which is wrong for this cluster.
+                # Leave it to the controller to recreate the object.
                 step.creator = Creator.ONLY_CONTROLLER
             step.workload = self._ownership.workload(step)
             if step.was_missing:
@@ -535,7 +548,9 @@ class Planner:
         return any(is_authored(step.identity, version, self.context) for version in (step.stored, living))
 
     def _why_not_needed(self, step: Step) -> str:
-        """Return the reason the cluster does not need an object that exports omit, or an empty string if it is needed."""
+        """Return the reason why the restore can skip an object, or an empty string if the cluster needs the object.
+        This applies only to objects that an export would omit.
+        """
         identity = step.identity
         if step.creator is Creator.NOT_NEEDED:
             return why_not_needed(identity, step.left)
@@ -551,7 +566,9 @@ class Planner:
         return ""
 
     def _drops_children(self, reference: Reference) -> bool:
-        """Check whether an owner in the source no longer needs its former dependents."""
+        """Check whether the objects that this owner had in the backup no longer need to be restored for it. `reference`
+        identifies the owner.
+        """
         if reference not in self._dropped:
             self._dropped[reference] = False  # Set a placeholder, because owner references can form a cycle.
             obj = self.stored(reference)

@@ -20,9 +20,10 @@ _TAINTS_OF_KUBERNETES = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.i
 
 
 def with_helm_marks(stored: JsonObject, living: JsonObject) -> JsonObject:
-    """Return `stored` with the Helm labels and annotations that only `living` has.
+    """Return the backed-up object (`stored`), adding any Helm labels and annotations that only the live object
+    (`living`) has.
 
-    Losing the `keep` resource policy would cause the next `helm uninstall` to delete the object.
+    Otherwise, the object could lose its `keep` resource policy, and the next `helm uninstall` would delete it.
     """
     if mapping(living, "metadata", "annotations").keys().isdisjoint(_HELM_MARKS["annotations"]):
         return stored

@@ -12,10 +12,10 @@ from backstay.kube.values import Identity
 
 
 class Remedies:
-    """A builder of suggested follow-up commands.
+    """Builds the follow-up commands that a restore suggests.
 
-    `restore` is the user's command with its source, restore point and cluster options, and `selection` contains its
-    object selection.
+    The user's command is passed in two parts. `restore` has the source, restore point and cluster options, and
+    `selection` has the arguments that select the objects.
     """
 
     def __init__(self, restore: Command, selection: Command, wanted: Wanted) -> None:
@@ -66,8 +66,8 @@ class Remedies:
         return name_of(identity) if identity.namespace == self._wanted.namespace else full_name_of(identity)
 
     def account_for(self, plan: Plan) -> None:
-        """Attach a suggested fix to each skipped or adapted object. A skipped object that the user explicitly requested
-        is marked as failed.
+        """Attach a suggested fix to each object that the restore skips or deliberately changes. If the user explicitly
+        requested a skipped object, mark it as failed.
         """
         for step in plan.steps:
             if step.is_confined:
@@ -86,10 +86,9 @@ class Remedies:
         return self.by_naming(step.identity)
 
     def _is_asked_for(self, step: Step) -> bool:
-        """Check whether the user explicitly requested the object.
+        """Check whether the user explicitly requested the object, by name or by type.
 
-        If the user specified only its type, the object does not count as requested if a controller or the API server
-        would recreate it.
+        A request by type does not cover objects that a controller or the API server would recreate.
         """
         is_replaced = step.creator not in (Creator.NOBODY, Creator.NOT_NEEDED)
         return step.is_named or (step.identity.group_resource in self._wanted.named_types and not is_replaced)

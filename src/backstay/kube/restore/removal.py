@@ -64,8 +64,8 @@ class Remover:
         raise NotYet(f"{STILL_THERE}; {pending_deletion(found)}", Cause.DELETION)
 
     def renew(self, obstacle: Obstacle, successor: JsonObject) -> bool:
-        """Make `successor` the new blocking object if a controller has just recreated the saved object unchanged.
-        Return True in that case.
+        """Handle a blocking object that a controller has recreated right after its removal. If the new object
+        (`successor`) is unchanged from the saved one, treat it as the blocking object from now on and return True.
         """
         self._renewals[obstacle] += 1
         if obstacle.kind is not ObstacleKind.FIXED_FIELD or self._renewals[obstacle] > _TRIES:
@@ -85,8 +85,8 @@ class Remover:
                 return
             self._retain_data(obstacle, found)
             if not is_terminating(found):
-                # Its namespace or CRD is being deleted. Delete the object first, or its controller would add the
-                # finalizer again.
+                # The object is not terminating yet, but its namespace or CRD is being deleted. Delete the object before
+                # removing the finalizer, because its controller would otherwise add the finalizer again.
                 self._delete(obstacle)
             elif has_dependents and "orphan" not in finalizers_of(found):
                 has_dependents = not self._send_delete(obstacle.path, found, "Orphan")
@@ -124,8 +124,8 @@ class Remover:
         if obstacle not in self._deleted_claims:
             self._delete(obstacle)
             self._deleted_claims.add(obstacle)
-            # Delete the pods in a later round, so that they do not restart with a mix of old and new volumes or before
-            # their Secrets are restored.
+            # Delete the PVC's pods on a later attempt. If they were deleted now, they could restart with a mix of old
+            # and new volumes, or before their Secrets are restored.
             raise NotYet(
                 f"{STILL_THERE}; its pods will be deleted after the other objects have been written", Cause.DELETION
             )
@@ -136,7 +136,8 @@ class Remover:
         path = f"/api/v1/namespaces/{claim.identity.namespace}/pods"
         pods = [pod for pod in self._api.collection(path) if runs_on(pod, claim.identity.name)]
         if self._read(claim) is None:
-            return  # The PVC has already been deleted, so these pods may be using its replacement.
+            # The PVC has already been deleted. Leave these pods alone, because they may be using its replacement.
+            return
         planned = set(map(_uid, claim.pods))
         for pod in pods:
             name = text(pod, "metadata", "name")
@@ -168,8 +169,8 @@ class Remover:
         if kind == "PersistentVolumeClaim" and (volume := text(found, "spec", "volumeName")):
             retain_volume(self._api, volume)
         elif kind in ("PersistentVolume", "VolumeSnapshotContent") and deletes_data(found):
-            # The result can be ignored. Either way, the next write with this `resourceVersion` fails and the policy is
-            # checked again.
+            # It does not matter whether this patch succeeds. In both cases the object's `resourceVersion` has changed,
+            # so the next write fails and the policy for retaining the data is checked again.
             patch_version(self._api, obstacle.path, found, {"spec": with_policy_retain(found)["spec"]})
 
     def _remove_finalizers(self, obstacle: Obstacle, found: JsonObject, removed: Sequence[str]) -> None:
@@ -192,7 +193,9 @@ class Remover:
 
 
 def _differs(obstacle: Obstacle, found: JsonObject) -> bool:
-    """Check whether `found` has content or finalizers that were not in the version that was planned and saved."""
+    """Check whether the live object (`found`) has changed since the plan was made and the object was saved. New content
+    or a new finalizer counts as a change, but a removed finalizer does not.
+    """
     fields = written_fields(obstacle.identity, obstacle.living, found, ExportContext())
     has_new_finalizer = not set(foreign_finalizers(found)) <= set(finalizers_of(obstacle.living))
     return has_new_finalizer or any(not field.path.startswith("metadata.finalizers") for field in fields)

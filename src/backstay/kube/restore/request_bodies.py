@@ -75,7 +75,9 @@ def restored_status(identity: Identity, stored: JsonObject, living: JsonObject) 
 
 
 def _for_same_cluster(resource: str, stored: JsonObject, made: JsonObject) -> JsonObject:
-    """Add the finalizers and node assignment that are valid only in the object's original cluster."""
+    """Add the object's finalizers and node assignment. These are valid only when restoring to the cluster that the
+    object came from.
+    """
     finalizers = mapping(stored, "metadata").get("finalizers")
     if finalizers and resource != "pods" and not is_terminating(stored):
         made["metadata"] = {**made["metadata"], "finalizers": finalizers}
@@ -92,7 +94,9 @@ def _for_same_cluster(resource: str, stored: JsonObject, made: JsonObject) -> Js
 
 
 def replacement(identity: Identity, made: JsonObject, living: JsonObject) -> JsonObject:
-    """Turn `made` into an update of the live object `living`. The update fails if the object is modified concurrently."""
+    """Turn the request body for a restored object (`made`) into an update of the object that is now in the cluster
+    (`living`). The update fails if another client modifies the object in the meantime.
+    """
     there = mapping(living, "metadata")
     kept: JsonObject = {name: there[name] for name in ("uid", "resourceVersion", "ownerReferences") if name in there}
     if finalizers := [*there.get("finalizers", ()), *made["metadata"].get("finalizers", ())]:
@@ -150,8 +154,9 @@ def managers(
     for old, new in uids.items():
         fields = fields.replace(_owner_key(old), _owner_key(new))
     former: list[JsonObject] = json.loads(fields) or [
-        # Objects from old API servers have no `managedFields`, but one entry is needed to replace the
-        # `backstay-unfinished` entry.
+        # The restore marks the object with a `backstay-unfinished` entry in `managedFields`, and removing that entry
+        # requires another one to replace it. Objects from old API servers have no entries of their own, so add a
+        # placeholder.
         {
             "manager": MANAGER, "operation": "Update", "apiVersion": living["apiVersion"], "fieldsType": "FieldsV1",
             "fieldsV1": {"f:metadata": {}},

@@ -105,10 +105,10 @@ class Restore:
         self._may_work_later = False
 
     def wait_for_namespaces(self) -> None:
-        """Wait for the required namespaces to finish terminating, unless they have volumes to retain or objects that
-        block the restore.
+        """Wait until any terminating namespaces that the restore needs have been deleted. Do not wait if they have
+        volumes that must be retained or objects that block the restore.
 
-        Raise `NamespaceEnding` if a namespace is still being deleted after the timeout.
+        Raise `NamespaceEnding` if a namespace is still terminating after the timeout.
         """
         if not self._ending_namespaces():
             return
@@ -119,9 +119,12 @@ class Restore:
         self._living.forget()
 
     def plan(self, *, takes_all: bool = False) -> Plan:
-        """Build the restore plan for the cluster as it will be after the permitted blocking objects are removed.
+        """Build the restore plan. Existing objects can block a restore, and the plan assumes that those which may be
+        replaced have been removed.
 
-        With `takes_all`, the plan also includes the replacements and overwrites that it would otherwise only suggest.
+        Some replacements and overwrites are normally only suggested to the user. With `takes_all`, they are included in
+        the plan.
+
         Raise `OtherCluster` if the backup is from a different cluster, `PatchInvalid` if a patch fails, or
         `ApiForbidden` if the user cannot read the objects.
         """
@@ -151,9 +154,10 @@ class Restore:
         return plan
 
     def _allow_offered(self, plan: Plan) -> bool:
-        """Allow all of the suggested replacements and overwrites, and return True if this adds any overwrites.
+        """Approve every replacement and overwrite that the plan suggests. Return True if this adds any overwrites.
 
-        They are allowed together because a partial restore could, for example, combine old data with a new password.
+        They are approved together because restoring only some of the objects could, for example, combine old data with
+        a new password.
         """
         stored = [self._planner.stored(step.reference) for step in self.offered_overwrites(plan)]
         self._overwrite.update(obj.key for obj in stored if obj is not None)
@@ -194,10 +198,10 @@ class Restore:
         return self._remedies.replacing(plan, self.offered_overwrites(plan))
 
     def offered_overwrites(self, plan: Plan) -> list[Step]:
-        """Return the conflicts to suggest overwriting.
+        """Return the conflicting objects that the user should be advised to overwrite.
 
-        No overwrites are suggested for a different cluster or a copied namespace, because these have their own objects.
-        They are also not suggested if patches are given, because an overwrite would apply the patches.
+        The result is empty when restoring into a different cluster or a copy of a namespace, because these have their
+        own objects. It is also empty if the user supplied patches, because overwriting would apply them.
         """
         if self._is_other_cluster or self._wanted.patches or self._wanted.copied_from:
             return []
@@ -272,7 +276,8 @@ class Restore:
         """Execute `plan` and verify the result."""
         retain_volumes(self._api, plan.retained, self._remedies.same_command)
         unsettled = _unsettled(plan)
-        # Prune first, because a newly added quota or webhook could reject the writes.
+        # Delete the objects selected for pruning first. One of them may be a newly added quota or webhook that would
+        # reject the writes.
         prune(self._api, plan.pruned, self._wait_seconds)
         writer = Writer(self._api, self._served, self._living, self._planner.judge)
 
@@ -283,13 +288,14 @@ class Restore:
         deleted = {step.reference for step in plan.of(Action.CREATE)}
         for survivor in (step for step in plan.steps if step.lacks_only_links):
             if not writer.unlink(survivor, deleted) and survivor.creator in (Creator.NOBODY, Creator.HISTORY):
-                # Recreate the object in the first round of writes, before its owner is restored.
+                # The object is already deleted or Terminating. Recreate it in the first round of writes, before its
+                # owner is restored.
                 self._planner.take_over(survivor)
         end_deletions(
             self._api, self._served, plan, wait_seconds=self._wait_seconds, finalizer_seconds=self._finalizer_seconds
         )
-        # Use a short timeout if there are no other writes, because the restore then does nothing that could bring an
-        # unavailable type back.
+        # A resource type that is unavailable may come back once other objects have been restored. If the plan has no
+        # other writes, that cannot happen, so use a short timeout.
         seconds = self._wait_seconds if plan.writing else min(self._wait_seconds, WAIT_SECONDS)
         write([step for step in plan.attempted if not step.lacks_only_links], seconds)
         for step in plan.of(Action.CONFLICT):
@@ -313,7 +319,8 @@ class Restore:
             plan.obstacles = done + [obstacle for obstacle in fresh.obstacles if not obstacle.is_allowed]
             plan.next_command = fresh.next_command
             if not plan.next_command and done and fresh.replaced:
-                # A controller has recreated a removed object, so suggest rerunning the same command.
+                # The restore removed an object that was in the way, but a controller has recreated it. Suggest running
+                # the same command again.
                 plan.next_command = self._remedies.same_command
 
     @property
@@ -343,9 +350,10 @@ class Restore:
         return without_leftovers(list(filter(is_lost, wanted)), namespaces_being_deleted(self._objects))
 
     def find_other_losses(self, plan: Plan, accident: LostObjects | None, command: Command) -> None:
-        """Set `plan.other_losses` to the objects from the incident that are still missing. If `accident` is None, the
-        whole source is searched instead.
+        """Find the objects that were lost in the incident and are still missing, but are not part of the plan. Store
+        them in `plan.other_losses`.
 
+        `accident` lists the objects lost in the incident. If it is None, the whole source is searched instead.
         `command` is the restore command for the restore point that contains these objects.
         """
         wanted, living = self._wanted, self._living
@@ -393,6 +401,6 @@ class Restore:
 
 
 def _unsettled(plan: Plan) -> set[Step]:
-    """Return the steps that may be blocked by an existing object: conflicts and failed PVCs."""
+    """Return the steps that an existing object may be blocking: those with a conflict, and those that failed to restore a PVC."""
     claims = (step for step in plan.steps if step.problem and step.identity.kind == "PersistentVolumeClaim")
     return {*plan.of(Action.CONFLICT), *claims}

@@ -59,9 +59,10 @@ class ResultCheck:
         self._require_nothing_added(plan)
 
     def remarks(self, plan: Plan) -> Iterator[errors.BackstayError]:
-        """Yield the differences that are probably intentional.
+        """Yield the remaining differences from the backup that are probably intentional.
 
-        They are shown as notices to an interactive user, and reported to scripts as `RestoreConflict`.
+        In interactive use, they are shown as notices. In non-interactive use, they are reported as `RestoreConflict`
+        errors.
         """
         if bindings := plan.revoked_bindings:
             yield errors.RestoreConflict(
@@ -146,8 +147,8 @@ def _require_no_conflicts(plan: Plan, remedies: Remedies, offered: frozenset[Ste
         return
     staying = {obstacle.reference: obstacle for obstacle in plan.obstacles if not obstacle.is_gone}
     others = [step for step in conflicts if step.reference not in staying]
-    # Omit the overwrites that the suggested command covers, because applying only some of them would leave the
-    # incident partly restored.
+    # Do not suggest separate --overwrite options for objects that `plan.next_command` already covers. If the user
+    # overwrote only some of them, the incident would be only partly undone.
     if plan.next_command and (staying or plan.outside):
         others = [step for step in others if step not in offered]
     ways = []
@@ -157,13 +158,15 @@ def _require_no_conflicts(plan: Plan, remedies: Remedies, offered: frozenset[Ste
         all_of_kind = f", or {fragment('--overwrite {}', kind)} to replace all objects of this type"
         ways.append(
             f"use --dry-run to see the differences; add {fragment('--overwrite {}', first)} to replace {first}"
-            # With patches, overwriting the whole type would also patch the healthy objects.
+            # Do not suggest overwriting all objects of the type if --patch is used, because the healthy objects would
+            # be patched too.
             + (all_of_kind if len(replaceable) > 1 and not has_patches else "")
             + ("; patches are also applied to overwritten objects" if has_patches else "")
         )
     if fixed := [step for step in others if step.fixed_fields]:
         ways.append(fixed[0].remedy or _by_patching(fixed[0]))
-    # An object in a Helm release can be overwritten on its own only if the user specified it by name.
+    # If an object belongs to a Helm release, overwriting just that object is an option only if the user specified it by
+    # name.
     if plan.helm_advice:
         ways = [*ways, *plan.helm_advice] if conflicts[0].is_named else plan.helm_advice
     for obstacle in [obstacle for obstacle in staying.values() if obstacle.caution][:_MOST_NAMED]:

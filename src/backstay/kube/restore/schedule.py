@@ -71,8 +71,9 @@ class Schedule:
     def _precede_owners(self, step: Step) -> None:
         for owner in self._owners(step):
             is_custom = not is_of_kubernetes(owner.identity.group)
-            # Do not write a webhook before its built-in owner. The owner is often the webhook server's own Deployment
-            # or role, which the webhook could reject while its server is down.
+            # Do not create a webhook before its owner if the owner is a built-in Kubernetes type. The owner is often
+            # the Deployment or role of the webhook's own server. While that server is down, the webhook could reject
+            # the owner.
             if is_custom or not _intercepts(step):
                 self._order(step, Task(owner), blocks=is_custom and step.creator is not Creator.HISTORY)
             if owner.may_be_created and step.action is not Action.OVERWRITE:
@@ -81,10 +82,10 @@ class Schedule:
                 self._blockers.setdefault(link, []).append(owner)
 
     def _follow_names(self, steps: Sequence[Step]) -> None:
-        """Order each namespaced custom resource after the cluster-scoped custom resources that its spec refers to by
-        name.
+        """Schedule each namespaced custom resource after any cluster-scoped custom resources that are named in its
+        spec.
 
-        Its Kubernetes operator would otherwise create empty ones.
+        Otherwise, its Kubernetes operator would find those resources missing and create empty ones.
         """
         custom = [step for step in steps if not is_of_kubernetes(step.identity.group)]
         cluster_wide: dict[str, list[Step]] = {}
@@ -139,8 +140,8 @@ class Schedule:
         if step.action is Action.DEFER:
             return _DEFERRED
         if own[0] > CUSTOM and not _intercepts(step) and self._has_custom_ancestor(step):
-            # Write the dependents of a custom resource early, so that the custom resource still precedes its
-            # Kubernetes operator.
+            # A custom resource is written after its dependents, but should be written before its Kubernetes operator.
+            # Write the dependents early to make this possible.
             return CUSTOM, *own
         return own
 
@@ -167,12 +168,13 @@ def requirements(step: Step) -> Iterator[Reference]:
 
 
 def _depends_on(step: Step, used: Step) -> bool:
-    """Check whether `used` must exist before the step's object is created.
+    """Check whether the object in `step` has to wait until the object in `used` exists.
 
-    A StatefulSet would otherwise create an empty PVC, and a pod is rejected without its ServiceAccount.
+    A StatefulSet waits for its PVCs, because it would otherwise create empty ones. A pod waits for its ServiceAccount,
+    because it would otherwise be rejected.
 
-    There is one exception: if a StatefulSet and its PVCs are both being replaced, the StatefulSet does not wait. The
-    existing StatefulSet would otherwise recreate the PVCs from its template, which may not fit the original volumes.
+    There is one exception: if a StatefulSet and its PVCs are both being replaced, the new StatefulSet does not wait. If
+    it did, the existing StatefulSet would recreate the PVCs from its template, which may not fit the original volumes.
     """
     obstacles = [each.obstacle.kind for each in (step, used) if each.obstacle is not None]
     if obstacles == [ObstacleKind.FIXED_FIELD, ObstacleKind.NEW_CLAIM]:

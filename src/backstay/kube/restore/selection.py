@@ -29,7 +29,7 @@ class Wanted:
     namespace: str | None = None
     labels: LabelSelector | None = None
     missing_in: Objects | None = None
-    """A later version of the cluster. If set, only the objects that are missing from it are restored."""
+    """The cluster's objects at a later point in time. If set, only the objects that no longer exist at that point are restored."""
     overwritten: frozenset[bytes] = frozenset()
     """The etcd keys of the objects given to `--overwrite` as TYPE/NAME. They are restored regardless of the other filters."""
     replaceable: frozenset[Reference] = frozenset()
@@ -42,14 +42,14 @@ class Wanted:
     not_copied: tuple[tuple[KubernetesObject, str], ...] = ()
     """The objects of the original namespace that are not copied, each with the reason."""
     named_types: frozenset[str] = frozenset()
-    """The resource types that the user explicitly selected in full. Types that are selected only through a category
-    such as `all` are not included.
+    """The resource types for which the user selected every object by specifying the type itself. Types that are
+    selected only through a category such as `all` are not included.
     """
     with_volumes: bool = False
     """Whether to restore PersistentVolumes and VolumeSnapshotContents from another cluster."""
     revoked: frozenset[Reference] = frozenset()
-    """The objects whose deletion revoked access just before the incident. They are restored only if the user specifies
-    them or a restored object needs them.
+    """Objects that granted access, such as role bindings, and were deleted just before the incident. The deletion was
+    presumably deliberate, so they are restored only if the user specifies them or a restored object needs them.
     """
 
     def selects(self, obj: KubernetesObject) -> bool:
@@ -89,7 +89,8 @@ def dependents(objects: Objects, wanted: Wanted, deleted: Collection[Reference])
     own it.
     """
     if not (wanted.resources or wanted.labels):
-        # Without a type or label filter, the dependents in the selected namespace or cluster are already selected.
+        # Without a type or label filter, everything in the selected namespace or cluster is already selected. Search
+        # only for the dependents of objects outside that selection.
         deleted = [reference for reference in deleted if wanted.namespace not in (None, reference.namespace)]
     if not deleted:
         return

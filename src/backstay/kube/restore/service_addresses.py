@@ -80,8 +80,8 @@ def _by_field(obj: JsonObject) -> dict[str, set[str]]:
 
 
 def with_assigned_addresses(stored: JsonObject, living: JsonObject) -> JsonObject:
-    """Return the Service `stored` with its automatically assigned addresses replaced by those of `living`, which
-    clients now use.
+    """Return the saved Service (`stored`) with the automatically assigned addresses of the live Service (`living`). The
+    live addresses are kept because clients now use them.
     """
     requested = requested_addresses(stored)
     spec = dict(mapping(stored, "spec"))

@@ -76,8 +76,8 @@ def bind(
 
 
 def why_unbound(snapshot: JsonObject, content: JsonObject | None) -> str:
-    """Return the reason a restored snapshot is not bound to `content`, or an empty string if it is bound or the
-    controller is about to bind it.
+    """Explain why a restored VolumeSnapshot is not bound to its VolumeSnapshotContent. Return an empty string if it is
+    bound, or if the controller is about to bind it.
     """
     if content is None or is_terminating(content):
         return f"its VolumeSnapshotContent {content_name(snapshot)} is missing"

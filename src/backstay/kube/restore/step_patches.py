@@ -24,7 +24,9 @@ from backstay.kube.values import JsonObject
 
 
 class StepPatches:
-    """The patches for one restore plan. The `named` objects are patched even if they already exist."""
+    """The patches for one restore plan. Objects that the user specified by name (`named`) are patched even if they
+    already exist.
+    """
 
     def __init__(
         self, patcher: Patcher, objects: Objects, living: Living, context: ExportContext, named: Container[Reference]
@@ -47,16 +49,16 @@ class StepPatches:
             _take_off(step)
 
     def preview(self, step: Step) -> None:
-        """Apply the patches to a step that is not part of the plan. Invalid patches are ignored because the object's
-        planned step reports them.
+        """Apply the user's patches to a temporary step that is not part of the restore plan. An invalid patch is
+        ignored here, because the plan's own step for the same object reports it.
         """
         with suppress(errors.PatchInvalid):
             if (patched := self._patcher.preview(step.identity, step.stored)) is not step.stored:
                 step.stored, step.unpatched = self._objects.with_defaults(step.identity, patched), step.stored
 
     def spare(self, step: Step, living: JsonObject | None) -> bool:
-        """Remove the patches from a step whose object already exists unpatched and was not specified by name. Return
-        True if the step was changed.
+        """Cancel the patches for an object that already exists in its unpatched form, unless the user specified the
+        object by name. Return True if the step was changed.
         """
         if not (step.is_patched and self._is_spared(step, living)):
             return False

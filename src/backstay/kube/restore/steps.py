@@ -37,7 +37,9 @@ class Action(Enum):
     LEAVE = "leave"
     """The object is not written, because a controller recreates it, it is not needed, or it cannot be restored."""
     DEFER = "defer"
-    """The API server cannot currently read the object's type. The object is created after the other writes if it is missing."""
+    """The API server cannot currently read objects of this type. The object is therefore handled after the other
+    writes, and is created then if it is missing.
+    """
 
     @property
     def writes(self) -> bool:
@@ -109,8 +111,8 @@ class Obstacle:
     starts_rollout: bool = False
     """Whether replacing this workload triggers a rollout because its pod template differs in the source."""
     caution: str = ""
-    """What the user must check before the object is replaced. If this is set, the object is replaced only when
-    specified by name.
+    """A warning about what the user must check before the object is replaced. An object with such a warning is replaced
+    only if the user specifies it by name.
     """
     outgrown_by: Reference | None = None
     """The StatefulSet that would recreate this PVC with a size that exceeds the original volume."""
@@ -124,12 +126,12 @@ class Obstacle:
 
     @property
     def holds_namespace(self) -> bool:
-        """Whether the object blocks the deletion of its namespace, in which case its dependents are deleted too."""
+        """Whether the object blocks the deletion of its namespace. If so, the object's dependents are deleted too."""
         return self.container is not None and self.container.kind == "Namespace"
 
     @property
     def is_offered(self) -> bool:
-        """Whether the interactive prompt and the suggested command include this object's replacement."""
+        """Whether backstay offers to replace this object, both in the interactive prompt and in the command that it suggests."""
         return not (self.is_allowed or self.is_gone or self.caution)
 
     @property
@@ -159,11 +161,13 @@ class Step:
     owners: tuple[tuple[JsonObject, Reference], ...] = ()
     """The owner references to restore, each as stored in the source and paired with a reference to the owner."""
     former_uids: tuple[Reference, ...] = ()
-    """The restored objects whose old UIDs this object still contains."""
+    """The objects that this object still refers to by their old UID, although they get a new UID when they are restored."""
     living: JsonObject | None = None
     fields: tuple[FieldChange, ...] = ()
     fixed_fields: tuple[FieldChange, ...] = ()
-    """The differences that an update cannot revert. For an overwrite, `fields` contains only the remaining differences."""
+    """The differences that an update cannot revert. If the object is being overwritten, these differences are excluded
+    from `fields`.
+    """
     refusal: str = ""
     """The reason the API server would reject the entire update."""
     needs_deletion: bool = False
@@ -194,7 +198,9 @@ class Step:
     is_declined: bool = False
     """Whether the user reviewed this conflict and chose not to overwrite the object."""
     with_old_addresses: JsonObject | None = None
-    """The Service as it is in the source, if `stored` was updated with the addresses that Kubernetes has assigned since."""
+    """The unmodified Service from the source. Set only if `stored` has been updated with the addresses that Kubernetes
+    assigned to the Service later.
+    """
     is_named: bool = False
     """Whether the user specified this object by name, as an argument or with `--overwrite`."""
     is_dependency: bool = False
@@ -202,8 +208,8 @@ class Step:
     is_withheld: bool = False
     """Whether the object is not restored because it could grant access or intercept requests."""
     is_confined: bool = False
-    """Whether the default-class markers or aggregation labels were removed so that the object does not affect
-    unselected objects.
+    """Whether the restore removed the object's default-class markers or aggregation labels. This prevents it from
+    affecting objects that the user did not select.
     """
     is_unseen: bool = False
     """Whether the restore could not determine if the object exists in the cluster."""
@@ -216,26 +222,30 @@ class Step:
     remedy: str = ""
     """Advice on how to restore an object that was skipped or adapted."""
     fate: Fate | None = None
-    """The expected outcome for the data of a PVC or volume snapshot."""
+    """What is expected to happen to the data of this PVC or volume snapshot after the restore."""
     prospect: Fate | None = None
     """What happened to the original volume of a PVC that is now bound to a different one."""
     obstacle: Obstacle | None = None
     """The live object with the same name that is removed just before this object is created."""
     volume: str = ""
-    """The volume to which the PVC must be bound for the predicted `fate` to hold."""
+    """The volume to which the PVC must be bound. Otherwise, the prediction in `fate` about the PVC's data does not apply."""
     unretained: str = ""
-    """The PersistentVolume or VolumeSnapshotContent in the original cluster that could delete this object's data, as
-    TYPE/NAME. It is set if the backed-up policy deletes the data.
+    """The PersistentVolume or VolumeSnapshotContent (as TYPE/NAME) in the original cluster that shares this object's
+    data and could delete it. Set only if its reclaim or deletion policy in the backup would delete the data.
     """
 
     def leave_out(self, why: str, living: JsonObject | None) -> None:
-        """Mark the object as skipped, whether or not it exists. `living` is an empty mapping if the live object cannot be read."""
+        """Mark the object as skipped, whether or not it exists in the cluster. `living` is the object as it is in the
+        cluster, or an empty mapping if it cannot be read.
+        """
         self.action, self.why, self.is_expected, self.living = Action.LEAVE, why, False, living
         self.was_missing, self.is_unseen = is_gone(living), living == {}
 
     @property
     def was_deleted(self) -> bool:
-        """Whether the backed-up object may have been deleted, even if another object with the same name now exists."""
+        """Whether the object from the backup may have been deleted from the cluster. This is also true if a new object
+        with the same name has taken its place.
+        """
         uid = text(self.living, "metadata", "uid")
         return self.was_missing or self.action is Action.DEFER or uid not in ("", text(self.stored, "metadata", "uid"))
 
@@ -255,7 +265,7 @@ class Step:
 
     @property
     def new_addresses(self) -> list[AddressChange]:
-        """The addresses from the source that the object lost when it was recreated."""
+        """The addresses of a Service, Ingress or Gateway that differ from the backup because the object was recreated."""
         if (
             not self.living
             or self.problem
@@ -345,8 +355,11 @@ class Lack(NamedTuple):
     why: str
     remedy: str
     is_revoked: bool = False
-    """Whether the dependency is a role binding that is withheld because it was deleted before the incident. The binding
-    is in the selection and applies to the ServiceAccount of a restored workload.
+    """Whether the dependency is a role binding that is deliberately not restored, because it was deleted before the
+    incident.
+
+    Such a binding is among the selected objects, and it grants permissions to the ServiceAccount of a restored
+    workload.
     """
 
 
@@ -358,7 +371,9 @@ class OtherLosses(NamedTuple):
     is_same_accident: bool
     """Whether the objects were deleted in the same incident. False if the history does not show when they were deleted."""
     withheld: list[tuple[Identity, str]]
-    """The `objects` that `command` omits because they could grant access or intercept requests, each with its own command."""
+    """The objects that `command` does not restore because they could grant access or intercept requests. Each is paired
+    with a separate command that restores it.
+    """
 
 
 @dataclass(slots=True)
@@ -390,7 +405,7 @@ class Plan:
     why_unsearched: str = ""
     """The reason the search for `other_losses` failed."""
     takes_over_disks: bool = False
-    """Whether the restore gives this cluster disks that another cluster has used."""
+    """Whether the restore makes this cluster take over disks that were used by another cluster."""
     added: list[Addition] = field(default_factory=list)
     unlisted: list[str] = field(default_factory=list)
     """The resource types that could not be listed when searching for objects added since the backup."""
@@ -417,7 +432,9 @@ class Plan:
 
     @property
     def revoked_bindings(self) -> list[Lack]:
-        """The withheld role bindings that a restored workload may need."""
+        """The role bindings that a restored workload may need, but that are not restored because they were deleted
+        before the incident.
+        """
         return [lack for lack in self.lacks if lack.is_revoked]
 
     @property
@@ -439,8 +456,8 @@ class Plan:
 
     @property
     def unretained(self) -> list[str]:
-        """The PersistentVolumes and VolumeSnapshotContents that the original cluster does not retain. Their policies
-        could delete data that this cluster takes over.
+        """The PersistentVolumes and VolumeSnapshotContents whose policy in the original cluster is not Retain. The
+        original cluster could therefore delete data that this cluster takes over.
         """
         taking = (step for step in self.steps if step.action is not Action.LEAVE)
         return sorted({step.unretained for step in taking} - {""})
@@ -452,7 +469,7 @@ class Plan:
 
     @property
     def removed(self) -> list[Obstacle]:
-        """The blocking objects that the user has allowed the restore to remove."""
+        """The objects that stand in the way of the restore and that the user has allowed it to remove."""
         return [obstacle for obstacle in self.obstacles if obstacle.is_allowed]
 
     @property

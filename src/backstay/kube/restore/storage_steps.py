@@ -63,7 +63,9 @@ class StorageSteps:
         self._living, self._served, self._wanted, self._remedies = living, served, wanted, remedies
         self._stored, self._require, self._named, self._is_other_cluster = stored, require, named, is_other_cluster
         self.second_contents: list[Step] = []
-        """The steps for additional VolumeSnapshotContents that are not in the source. Their request bodies are built later."""
+        """The steps that create additional VolumeSnapshotContents, which are not in the source. One is needed if the
+        original content cannot be bound to a new VolumeSnapshot. Their request bodies are built later.
+        """
         self.volumes = Volumes(
             self._living_volume,
             self._stored_volume,
@@ -83,7 +85,9 @@ class StorageSteps:
         return self._wanted.with_volumes or reference in self._named
 
     def retain(self, step: Step) -> None:
-        """Set the policy of a volume or snapshot content from another cluster to Retain."""
+        """Set the reclaim or deletion policy to Retain for a PersistentVolume or VolumeSnapshotContent that comes from
+        another cluster.
+        """
         if (retained := with_policy_retain(step.stored)) != step.stored:
             step.unretained = name_of(step.identity) if deletes_data(step.stored) else ""
             step.stored = retained
@@ -105,7 +109,9 @@ class StorageSteps:
             )
 
     def require_retention(self, step: Step) -> None:
-        """Raise `PatchInvalid` if a patch would remove the Retain policy that `keep_retained` preserved."""
+        """Raise `PatchInvalid` if a patch would remove an object's Retain policy. `keep_retained` leaves that policy in
+        place so that Kubernetes does not delete the object's data.
+        """
         if step.is_patched and self._would_end_retention(step):
             raise errors.PatchInvalid(
                 f"a patch removes the Retain policy from {name_of(step.identity)}",
@@ -124,8 +130,8 @@ class StorageSteps:
         return not is_terminating(living) or (resource == _VOLUMES and is_same_disk(step.stored, living))
 
     def may_lack_old_disk(self, reference: Reference, living: JsonObject | None) -> bool:
-        """Check whether an existing PVC or PersistentVolume may not have its original disk, and therefore needs a step
-        in the plan.
+        """Check whether an existing PVC or PersistentVolume may refer to a different disk than it did in the backup, or
+        to none. If so, the restore plan needs a step for it.
         """
         is_storage = not reference.group and reference.kind in ("PersistentVolume", "PersistentVolumeClaim")
         if not (is_storage and living) or (found := self._stored(reference)) is None or found.json is None:
@@ -141,7 +147,9 @@ class StorageSteps:
         return self._is_other_cluster or volume is None or self.may_lack_old_disk(_volume(old), volume)
 
     def leave_foreign(self, step: Step) -> None:
-        """Skip a volume or snapshot content from another cluster that the user did not request."""
+        """Skip a PersistentVolume or VolumeSnapshotContent whose data belongs to another cluster and that the user did
+        not ask to restore.
+        """
         step.leave_out("its data belongs to another cluster", self._living.referred(step.reference))
         step.was_missing |= (
             bool(step.living) and step.identity.resource == _VOLUMES and not is_same_disk(step.stored, step.living)
@@ -154,9 +162,11 @@ class StorageSteps:
         return None if is_withheld or self._is_excluded(name) else self._stored(_volume(name))
 
     def needs_of_claim(self, claim: Step) -> Iterator[Reference]:
-        """Yield a PVC's volume or, if it will get a new volume, its data source.
+        """Yield the object that a PVC depends on. This is its volume or, if the PVC will get a new volume, its data
+        source.
 
-        A PVC that is only waiting for its original volume is replanned so that it is not a conflict.
+        An existing PVC may differ from the backup only in that it is not yet bound to its original volume. Its step is
+        then changed to bind the PVC, so that the difference is not reported as a conflict.
         """
         old, present = text(claim.body, "spec", "volumeName"), text(claim.living, "spec", "volumeName")
         is_unbound = not present or text(claim.living, "status", "phase") == "Pending"
@@ -170,7 +180,9 @@ class StorageSteps:
             yield source
 
     def _bind_claim(self, claim: Step, old: str) -> None:
-        """Plan an existing PVC that is not bound. Kubernetes binds it automatically if the original volume is reserved for it."""
+        """Decide how to restore a PVC that exists but is not bound. If the original volume is reserved for the PVC, no
+        action is needed because Kubernetes binds it automatically.
+        """
         volume = self.volumes.with_disk_of(old)
         holder = mapping(volume, "spec", "claimRef")
         is_reserved = bool(holder) and text(holder, "uid") in ("", text(claim.living, "metadata", "uid"))
@@ -208,9 +220,9 @@ class StorageSteps:
         return step.problem
 
     def report_deleted_data(self, step: Step, planned: Container[Reference]) -> None:
-        """Mark a volume as failed if its data was deleted along with its PVC.
+        """Mark the restore of a volume as failed if the volume's data was deleted along with its PVC.
 
-        This is skipped if the PVC still exists, is in `planned`, or is not in the source.
+        Do nothing if the PVC still exists, is part of the restore plan (`planned`), or is not in the restore source.
         """
         if not (step.left is Left.DATA and step.action is Action.LEAVE and step.was_missing):
             return
@@ -222,9 +234,9 @@ class StorageSteps:
             )
 
     def _check_content(self, step: Step) -> str:
-        """Return the reason a missing VolumeSnapshotContent cannot be restored, or an empty string if it can.
+        """Return the reason why a missing VolumeSnapshotContent cannot be restored, or an empty string if it can.
 
-        Its data is not deleted while its VolumeSnapshot still exists.
+        If its VolumeSnapshot still exists, the snapshot data has not been deleted, so it can be restored.
         """
         stored = step.unpatched or step.stored
         snapshot = self._living.referred(Reference(step.identity.group, "VolumeSnapshot", *snapshot_named_by(stored)))
@@ -241,7 +253,9 @@ class StorageSteps:
         return ""
 
     def _bind(self, step: Step) -> str:
-        """Point a missing VolumeSnapshot at the content that has its original data. Return the reason if it cannot be restored."""
+        """Prepare a missing VolumeSnapshot for restoring by binding it to the VolumeSnapshotContent that has its
+        original data. If the snapshot cannot be restored, return the reason.
+        """
         reference = content_reference(content_name(step.stored))
         stored = self._stored(reference) if reference.name else None
         binding = bind(step.stored, stored.json if stored is not None else None, self._living.referred)
@@ -298,7 +312,9 @@ class StorageSteps:
             return self._living.find(endpoint, "PersistentVolume", "", name) if endpoint is not None else None
         except errors.ApiForbidden:
             if self._is_other_cluster and not self._wanted.with_volumes:
-                return None  # `Claims` cannot list the volumes either, so it will report the data as unknown.
+                # The PVC check (`Claims`) is not permitted to list the volumes either, so it will report that the
+                # state of the data is unknown.
+                return None
             raise
 
 

@@ -20,7 +20,7 @@ _FAMILIES = {
 
 
 def absent(steps: Sequence[Step], living: Living) -> Iterator[Step]:
-    """Yield the steps for which neither the object nor a replacement exists in the cluster."""
+    """Yield the restore steps whose object is missing from the cluster and has not been replaced by an equivalent object."""
     workloads: dict[Reference, list[Step]] = {}
     families: dict[tuple[str, str], set[str]] = {}
     for step in steps:
@@ -47,8 +47,8 @@ def absent(steps: Sequence[Step], living: Living) -> Iterator[Step]:
 
 
 def _family(step: Step, obj: JsonObject) -> str:
-    """Return the value that links an object with a generated name to its replacement, or an empty string if the
-    replacement has the same name.
+    """Return the value by which an object with a generated name can be matched to its replacement, which has a
+    different name. Returns an empty string if the replacement keeps the same name.
     """
     if step.identity.group == "scheduling.k8s.io":
         return text(controller_of(obj), "name")

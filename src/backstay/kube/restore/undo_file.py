@@ -40,7 +40,8 @@ def save_replaced(plan: Plan, objects: Objects, living: Living, file: Path, disk
     by_key: dict[bytes, JsonObject] = {}
     for reference, obj in (context | saved).items():
         resource = objects.resources.of_kind(reference.group, reference.kind)
-        if resource is None:  # This can happen for an object of an aggregated API in a terminating namespace.
+        # The type can be unknown for an object that belongs to an aggregated API and is in a Terminating namespace.
+        if resource is None:
             raise RestoreRefused(
                 f"no changes were made, because backstay does not recognise the type of {reference} and therefore "
                 "cannot save it to the undo file",

@@ -39,9 +39,10 @@ class UpdateReview:
         self._reviewed: set[Step] = set()
 
     def run(self, plan: Plan) -> None:
-        """Check the conflicts and overwrites in `plan` and set their `fixed_fields`.
+        """Review the conflicts and overwrites in `plan`, and record in each step's `fixed_fields` the differences that
+        an update cannot revert.
 
-        An overwrite becomes a conflict if it would have no effect or the API server rejects it.
+        An overwrite is changed to a conflict if it would have no effect or the API server rejects it.
         """
         steps = [
             step

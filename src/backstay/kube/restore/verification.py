@@ -56,13 +56,16 @@ class Verification:
         pause: Callable[[float], None] = time.sleep,
         now: Callable[[], float] = time.monotonic,
     ) -> bool:
-        """Poll the cluster and update each step's `problem`, `fields` and `living`.
+        """Verify the restored objects by polling the cluster. The results are stored in each step's `problem`, `fields`
+        and `living` attributes.
 
         Return True if verification timed out after `wait_seconds` without progress.
         """
         max_wait = min(wait_seconds, WAIT_SECONDS)
         if not self._plan.writing or any(step.problem for step in self._plan.attempted):
-            wait_seconds = max_wait  # Use the short timeout if there were no writes or the writes have already waited.
+            # Use the short timeout if nothing was written, or if a write has failed and the restore has already waited
+            # for it.
+            wait_seconds = max_wait
         watched = [step for step in self._plan.steps if step.is_expected and not step.problem]
         looked_at, fewest = watched, len(watched)
         begun = moved = now()
@@ -94,7 +97,9 @@ class Verification:
             seconds = min(2 * seconds, _LONGEST_PAUSE_SECONDS)
 
     def _check(self, steps: Sequence[Step]) -> tuple[list[Step], list[Step]]:
-        """Check the steps once. Return those that have a problem, and the subset whose objects are missing and can be created."""
+        """Check the result of each restore step once. Return two lists: all steps that have a problem, and the steps
+        among them whose object is missing and can be created.
+        """
         self._living.forget()
         missing = []
         for step in steps:
@@ -117,7 +122,7 @@ class Verification:
         return [step for step in steps if step.problem], missing
 
     def _inspect(self, step: Step) -> bool:
-        """Verify an object that was written or kept, and return True if it exists."""
+        """Verify an object that the restore wrote or left unchanged, and return True if the object exists."""
         found = self._living.of(step)
         if (deletion := pending_deletion(found)) is not None:
             step.problem = f"it is being deleted; {deletion}"
@@ -142,8 +147,9 @@ class Verification:
         return True
 
     def _check_awaited(self, steps: Sequence[Step]) -> list[Step]:
-        """Verify the objects of one type that were left to controllers, and return the missing ones that the restore
-        can create itself.
+        """Check that controllers have recreated the objects that the restore expected them to. All `steps` must be for
+        the same resource type. Return the steps whose objects are still missing and can be created by the restore
+        instead.
         """
         try:
             lacking = [step for step in absent(steps, self._living) if not self._planner.is_obsolete(step)]
@@ -156,7 +162,8 @@ class Verification:
         return [step for step in lacking if step.creator is Creator.CONTROLLER]
 
     def _link(self, step: Step) -> str:
-        """Link the object to its owners or PVC, and return an error message if that fails.
+        """Set the object's references to its owners or its PVC. Return an error message if that fails, or an empty
+        string on success.
 
         Raise `TypeUnavailable` if an owner or the PVC cannot be read.
         """

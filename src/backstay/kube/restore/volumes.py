@@ -111,7 +111,9 @@ class Volumes:
         return self._list_living()
 
     def fate(self, volume: str, namespace: str, claim: str) -> Fate:
-        """Determine whether a PVC that is missing from the cluster can get the disk of `volume`."""
+        """Determine whether a PVC that is missing from the cluster can be restored with the disk that backs the
+        PersistentVolume `volume`.
+        """
         key = volume, namespace, claim
         if key not in self._fates:
             self._fates[key] = self._judge(*key)

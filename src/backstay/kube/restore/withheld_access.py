@@ -16,7 +16,7 @@ from backstay.kube.values import Identity, KubernetesObject
 
 
 class WithheldAccess:
-    """The objects that a restore plan withholds because they could grant access.
+    """The objects that are left out of a restore because they could grant access that the user did not request.
 
     `revoked` contains the objects that were deleted just before the incident, and `named` contains the objects that the
     user specified.
@@ -57,10 +57,11 @@ class WithheldAccess:
         return False
 
     def justified(self, step: Step, needed: Iterable[Reference]) -> Iterable[Reference]:
-        """Filter the dependencies of `step`.
+        """Return the dependencies that the object in `step` justifies restoring.
 
-        An object that survived the incident does not justify restoring revoked access. For such an object, the
-        dependencies that are both selected and in `revoked` are dropped.
+        An object that grants access may have been deleted on purpose just before the incident. If such an object is
+        selected for the restore, it counts as a dependency only of objects that were lost, not of objects that survived
+        the incident.
         """
         if step.was_missing or text(step.living, "metadata", "uid") != text(step.stored, "metadata", "uid"):
             return needed

@@ -118,7 +118,9 @@ class Kubelet:
         self._orphans: set[str] = set()
         """The pods that were started before the kubelet's last restart and whose manifests no longer exist."""
         self._queues: dict[str, list[str]] = {}
-        """The manifest identities for each pod name. Only the first manifest runs, and the others are queued."""
+        """For each pod name, the IDs of the manifests that define a pod with that name. Only the first manifest runs,
+        and the others wait their turn.
+        """
         self._running: dict[str, _Running] = {}
         self._failures: dict[str, int] = {}
         self._attempts: dict[str, int] = {}
@@ -203,7 +205,9 @@ class Kubelet:
         return has_changed
 
     def _update_queues(self, pods: Mapping[str, Pod]) -> bool:
-        """Remove deleted manifests from the per-pod queues and append new ones."""
+        """Update the queue of manifests that is kept for each pod name: remove the manifests that were deleted, and
+        append new ones.
+        """
         before = {name: list(queue) for name, queue in self._queues.items()}
         for queue in self._queues.values():
             queue[:] = [pod_name for pod_name in queue if pod_name in pods]

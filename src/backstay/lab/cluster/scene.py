@@ -39,7 +39,9 @@ class Scene:
         self.behind = lab_dir.behind / host
         """The directory for the lab's internal files about this host, such as logs, container status and the expected state."""
         self.error = ""
-        """The error from a failed attempt to read `values` from etcd, or an empty string if no attempt has failed."""
+        """The error from a failed attempt to read etcd's keys and values (see `values`), or an empty string if no
+        attempt has failed.
+        """
 
     # --- files and truth ---
 

@@ -166,8 +166,12 @@ def _pod_environment(lab_dir: LabDirectory, settings: LabSettings) -> dict[str, 
 
 
 def read_supervisor(lab_dir: LabDirectory) -> dict[str, str | int | bool] | None:
-    """Return the status recorded by the most recent supervisor: its PID (`pid`), network namespace (`room`), any
-    namespace error (`refused`) and whether a disk is mounted (`disk`).
+    """Return the status that the lab's most recent supervisor process recorded:
+
+    * `pid`: its process ID
+    * `room`: its network namespace
+    * `refused`: the error if the namespace could not be set up
+    * `disk`: whether a disk is mounted
     """
     try:
         stored: dict[str, str | int | bool] = json.loads((lab_dir.behind / FILE).read_bytes())

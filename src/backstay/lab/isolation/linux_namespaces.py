@@ -67,8 +67,8 @@ def room_of() -> str:
 
 
 def enter(pid: int, room: str) -> bool:
-    """Join the Linux namespaces of process `pid`. `room` identifies the network namespace of that process. Returns
-    False if the namespaces cannot be joined.
+    """Join the Linux namespaces of process `pid`, and return whether this succeeded. `room` is the ID of that process's
+    network namespace; if the current process is already in it, there is nothing to do.
     """
     if room == room_of():
         return True

@@ -63,8 +63,8 @@ _SAFEGUARDS = {
 }
 _MOST_WORDS = 3
 _ALSO_FOR_EXTRA = (WITHIN, BEFORE_WINDOW, LINEAGE)
-"""The retention reasons that also apply to extra backups, because an extra backup may be the base for part of the
-change archive or contain a lineage's latest data.
+"""The reasons for keeping a backup that also apply to extra (unscheduled) backups. Part of the change archive may be
+based on an extra backup, or it may contain the latest data of its backup chain.
 """
 
 
@@ -115,8 +115,8 @@ def fading_points(decision: Decision) -> tuple[Point, ...]:
 
 
 def short_reasons(reasons: Collection[str], policy: Policy) -> list[str]:
-    """Summarise the most important retention reasons in one or two words each. Fallback safeguards are listed only if
-    there is no other reason.
+    """Summarise the main reasons why a backup is retained, in one or two words each. A safeguard that only acts as a
+    fallback is listed only if nothing else retains the backup.
     """
     words = [word for reason, word in _PROTECTIONS.items() if reason in reasons]
     if MINIMUM_POINTS in reasons:
@@ -160,7 +160,8 @@ def decide(points: Iterable[Point], now: datetime, policy: Policy, kept: Kept | 
         if extra:
             _decide_extra(past, extra, times, policy, reasons)
     for name in kept.uncompared:
-        # Skip recent backups, because the backup to compare them with may not exist yet.
+        # A backup is kept until it has been checked for data loss against a later one. Do not list that reason for a
+        # recent backup, because the later one may not exist yet.
         if name in reasons and WITHIN not in reasons[name]:
             reasons[name].append(UNCOMPARED)
     if kept.copied is not None:
@@ -189,10 +190,10 @@ def _decide_extra(
     policy: Policy,
     reasons: Mapping[str, list[str]],
 ) -> None:
-    """Add the retention reasons for the `extra` backups.
+    """Add the reasons for retaining the backups in `extra`, which were taken outside the schedule.
 
-    Any client with write access can tag an old backup as extra. A tag therefore never removes a reason; otherwise, an
-    attacker could make the monthly backups expire.
+    Tagging a backup as extra never removes an existing reason to retain it. Any client with write access can tag an old
+    backup, so an attacker could otherwise use the tag to make the monthly backups expire.
     """
     as_regular: dict[str, list[str]] = {point.id: [] for point in past}
     _decide_regular(past, times, policy, as_regular)
@@ -240,8 +241,8 @@ def _decide_cluster(
         keep_newest([point for point in own if times[point.id] <= anchor - policy.minimum_span], MINIMUM_SPAN)
         if _is_filling([times[point.id] for point in own], anchor, policy):
             keep(own[0], OLDEST)
-    # Apply the rules to each lineage (chain of backups) separately. Otherwise, a lineage that falsely claims to
-    # continue another could cause the other lineage's backups to expire.
+    # Apply the rules to each lineage (chain of backups) separately. Otherwise, one lineage could make the backups of
+    # another expire by falsely claiming to be its continuation.
     every = [times[point.id] for point in past]
     for own in lineages.values():
         for name, reason in kept_by_rules({point.id: times[point.id] for point in own}, every, policy):
@@ -249,11 +250,11 @@ def _decide_cluster(
 
 
 def kept_by_rules(own: Mapping[str, datetime], every: Sequence[datetime], policy: Policy) -> Iterator[tuple[str, str]]:
-    """Yield the name and reason for each backup in `own` that a duration-based or count-based rule retains. `own` maps
-    names to times, oldest first.
+    """Yield the name of each backup that a duration-based or count-based retention rule keeps, together with the
+    reason.
 
-    `every` contains the times of all of the cluster's backups, which determine where the retention windows end and
-    which periods are counted.
+    `own` maps the names of the backups under consideration to their times, oldest first. `every` contains the times of
+    all of the cluster's backups. These times determine where the retention windows end and which periods are counted.
     """
     anchor = max(every)
     for rule in policy.rules:

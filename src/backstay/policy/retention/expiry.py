@@ -30,7 +30,8 @@ def _ends(time: datetime, newest: datetime, reasons: Sequence[str], policy: Poli
         yield time + policy.lineage_grace
     if OLDEST in reasons and not policy.counts:
         yield time + policy.window
-    # The expiry is known only for past periods, because a later backup can still supersede one from the current period.
+    # A rule keeps one backup per period. The expiry can be predicted only once that period has ended, because until
+    # then a later backup may take this backup's place.
     for rule in policy.rules:
         is_final = rule.every.bucket(time, policy.zone) < rule.every.bucket(newest, policy.zone)
         if is_final and rule.reason in reasons:

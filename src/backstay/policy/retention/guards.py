@@ -43,12 +43,15 @@ def guards_of(
     fading: Sequence[Point] = (),
     extra: Collection[str] = (),
 ) -> tuple[Guard, ...]:
-    """Return the safety checks that a retention decision fails. The result is empty if no backup is deleted or loses
-    its revision history (`fading`).
+    """Return the safety checks that a retention decision fails. The result is empty if the decision deletes neither
+    backups nor revision history.
 
-    `promise` contains the current policy's retention periods and `before` the previous policy's, or None if there was
-    none. If a cluster loses backups or history, its newest backup must be verified to at least the level
-    `verified_enough`. Backups in `extra` do not count as the newest because they do not supersede other backups.
+    * `promise`: the retention periods of the current policy.
+    * `before`: the retention periods of the previous policy, or None if there was none.
+    * `fading`: the backups that will lose their revision history.
+    * `verified_enough`: the verification level that a cluster's newest backup must have reached before the cluster
+      loses any backups or history.
+    * `extra`: backups that do not supersede other backups, and so do not count as the newest.
     """
     drop = decision.drop
     found = []

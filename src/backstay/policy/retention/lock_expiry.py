@@ -12,8 +12,10 @@ from backstay.policy.retention.policy import Policy
 MARGIN = timedelta(days=2)
 LOG_LOCK = timedelta(days=2)
 HOLD_LOCK = timedelta(days=45)
-"""The duration of the object lock for a retention hold. Three quarters of this duration must exceed the interval
-between monthly runs, so that the lock is renewed in time.
+"""How long the object lock for a retention hold lasts.
+
+A run renews the lock only if a quarter of this time has passed, so as little as three quarters may be left after a run.
+That must be longer than the interval between monthly runs, so that the lock is renewed in time.
 """
 
 
@@ -31,8 +33,8 @@ def renewed_lock(
 ) -> datetime | None:
     """Return the new expiry time for an object lock, or None if the current expiry time `locked` is late enough.
 
-    This is for locks that must last until the operator releases them or until `end`. Because a lock cannot be
-    shortened, it is set for only `length` at a time and renewed after a quarter of that time has passed.
+    This is for objects that must stay locked until `end` or until the operator no longer needs them. An object lock
+    cannot be shortened, so it is set for only `length` at a time. It is renewed once a quarter of that time has passed.
     """
     until = min(filter(None, (now + length, end))).replace(microsecond=0)
     return until if locked is None or locked < min(until, now + 0.75 * length) else None

@@ -19,7 +19,9 @@ Chain = tuple[str, ...]
 
 
 def merges(chains: Iterable[Chain]) -> tuple[Chain, ...]:
-    """Return groups of two or more data files that can be merged without changing where any chain ends. Each file
+    """Return groups of two or more data files that can be merged into one file.
+
+    Each chain (a base file and its incremental files) must still end at the same point after the merge. Each file
     appears in at most one group.
     """
     kept = [chain for chain in chains if chain]
@@ -33,7 +35,9 @@ def merges(chains: Iterable[Chain]) -> tuple[Chain, ...]:
 
 
 def _segments(chain: Sequence[str], stops: set[str]) -> Iterable[Chain]:
-    """Split the incremental data files of a chain into segments that each end with a file in `stops`."""
+    """Split the incremental data files of a backup chain into consecutive groups. Each group ends at one of the files
+    in `stops`.
+    """
     start = 1
     for end, run in enumerate(chain[1:], 2):
         if run in stops:

@@ -1,10 +1,12 @@
 """The input to retention decisions: backups, their corrected timestamps and groups of related lineages (chains of
 backups).
 
-The clock of the host that took a backup can be wrong, so the backup's signed timestamp is corrected. The corrected time
-is at most five minutes later than the storage service's timestamp, and is then raised if necessary to the time of the
-previous backup. The exception is a few backups that are dated later than many of their successors: these are treated as
-misdated and do not affect the successors' times.
+The clock of the host that took a backup can be wrong, so the backup's signed timestamp is corrected in two steps:
+* It is capped at five minutes after the storage service's timestamp.
+* If it is earlier than the previous backup's time, it is raised to that time.
+
+If a few backups are dated later than many of the backups that follow them, those few are treated as misdated. The
+second step does not raise the following backups to their times.
 
 A backup that is dated in the future is retained and does not make other backups appear old.
 """
@@ -20,12 +22,13 @@ STORAGE_TOLERANCE = timedelta(minutes=5)
 
 @dataclass(frozen=True, slots=True)
 class Point:
-    """A committed backup, as seen by the retention rules. `verified` is the highest verification level that it has
-    passed, or -1 if it has not been verified.
+    """A committed backup, as seen by the retention rules.
 
-    `stored` is the storage service's timestamp and `keys` is the number of etcd keys; either is None if unknown.
-    `parent` is the lineage that this backup's lineage continues, or empty if there is none. If a repair created this
-    backup to replace a lost one, `replaces_in` is the lost backup's lineage.
+    * `verified`: the highest verification level that it has passed, or -1 if it has not been verified.
+    * `stored`: the storage service's timestamp, or None if unknown.
+    * `keys`: the number of etcd keys, or None if unknown.
+    * `parent`: the earlier chain of backups (lineage) that this backup's chain continues, or empty if there is none.
+    * `replaces_in`: if a repair created this backup to replace a lost one, the lost backup's lineage.
     """
 
     lineage: str
@@ -43,15 +46,18 @@ class Point:
 
     @property
     def may_displace(self) -> bool:
-        """Whether this backup can cause older backups to expire. Replacement backups cannot, because any writer can
-        claim to replace a backup. Stale backups cannot either, because they may contain older data.
+        """Whether this backup can cause older backups to expire. Two kinds of backup cannot:
+
+        * A replacement for a lost backup, because any host with write access can claim that its backup is a
+          replacement.
+        * A stale backup, because its data may be older than its timestamp suggests.
         """
         return not (self.replaces_in or self.assessment.is_stale)
 
     @property
     def history(self) -> str:
-        """The lineage that the backup's data belongs to. For a replacement backup, this is the lineage of the backup
-        that it replaces.
+        """The chain of backups (lineage) that this backup's data belongs to. If a repair created this backup to replace
+        a lost one, this is the lost backup's lineage.
         """
         return self.replaces_in or self.lineage
 
@@ -62,8 +68,10 @@ class Point:
 
 
 def corrected_times(points: Iterable[Point]) -> Mapping[str, datetime]:
-    """Return the corrected timestamp of each backup, keyed by ID. Within a lineage, timestamps do not decrease, except
-    after a backup that is identified as misdated.
+    """Return the timestamp of each backup, corrected for clock errors and keyed by backup ID.
+
+    A backup that is dated before an earlier backup in the same chain (lineage) is moved forward to that backup's time.
+    Backups that are known to have been dated by a clock that was ahead do not move later backups forward.
     """
     times: dict[str, datetime] = {}
     ordered = sorted(points, key=lambda backup: (backup.lineage, backup.sequence))
@@ -83,8 +91,10 @@ def _dated(point: Point) -> datetime:
 
 
 def _misdated(times: Sequence[datetime]) -> set[int]:
-    """Return the indices of timestamps that came from a clock that was ahead. A sequence of timestamps is considered
-    wrong if it is followed by a longer sequence of earlier timestamps.
+    """Return the indices of the timestamps that were written while the clock was set too far ahead.
+
+    When such a clock is corrected, the timestamps jump back. A sequence of timestamps is therefore considered wrong if
+    it is directly followed by a longer sequence of earlier timestamps.
     """
     misdated: set[int] = set()
     for step in range(1, len(times)):
@@ -107,10 +117,11 @@ def grouped(points: Iterable[Point], of: Callable[[Point], str]) -> Mapping[str,
 
 
 def families(points: Sequence[Point]) -> list[set[str]]:
-    """Group lineages (chains of backups) into continuous histories. Each group contains a lineage that has no
-    successor, together with all of its ancestors.
+    """Group the chains of backups (lineages) into continuous histories. A chain can continue an earlier one, its
+    parent. Each group consists of a chain that nothing continues, plus all of its ancestors.
 
-    If two lineages continue the same parent, both groups contain the parent, so the retention rules keep both branches.
+    If two chains have the same parent, they form two groups that both contain the parent. The retention rules therefore
+    keep both branches.
     """
     parents = {point.history: "" for point in points}
     for point in points:

@@ -72,12 +72,14 @@ class Count:
 
     @property
     def within(self) -> Period:
-        """The time span that the rule covers if every period has a backup."""
+        """How far back the rule reaches, assuming that there is a backup in every period. For example, `7 daily`
+        reaches back seven days.
+        """
         return Period(self.number, CALENDAR[self.word])
 
     def reason(self, place: int) -> str:
-        """Return the human-readable reason for retaining a period's backup, such as `daily 2 of 7`. `place` is 1 for
-        the most recent period.
+        """Return the reason why this rule retains a backup, such as `daily 2 of 7`. `place` is the position of the
+        backup's period, counting from 1 for the most recent.
         """
         return f"{self.word} {place} of {self.number}"
 
@@ -92,12 +94,13 @@ def read_rules(text: str) -> tuple[Rule, ...]:
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """A retention policy. All backups newer than `all_within` are kept with their revision history, and the newest
-    backup before that period is also kept.
+    """A retention policy.
 
-    Older backups that are retained can be restored only at their own revision. The remaining limits are minimums: one
-    backup is kept that is at least `minimum_span` older than the newest, and the newest backup of each lineage is kept
-    for at least `lineage_grace`.
+    All backups newer than `all_within` are kept with their revision history, and the newest backup before that period
+    is also kept. Older backups that are retained can be restored only at their own revision.
+
+    The remaining limits are minimums. One backup is kept that is at least `minimum_span` older than the newest. The
+    newest backup of each chain of backups (lineage) is kept for at least `lineage_grace`.
     """
 
     rules: tuple[Rule, ...]

@@ -1,5 +1,5 @@
-"""Pure functions that convert the information gathered for a bootstrap into the input for the cluster health
-assessment. Information about members on other hosts comes from `--seen` options and from the members that are still
+"""Pure functions that prepare the input for the cluster health assessment from the information gathered before a
+bootstrap. Information about members on other hosts comes from `--seen` options and from the members that are still
 running.
 """
 

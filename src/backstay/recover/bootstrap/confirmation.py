@@ -2,9 +2,10 @@
 changed.
 
 By typing the cluster name, the operator accepts that newer writes will be lost and that the cluster's running members
-will be left out of the new cluster. This confirmation applies only to the cluster that this host's member belongs to,
-and it does not replace the votes of other hosts. `first_member` decides which votes are required to prevent two hosts
-from bootstrapping the same cluster.
+will be left out of the new cluster. This applies only to the cluster that this host's member belongs to.
+
+The other hosts agree by voting for the host that bootstraps the new cluster, which prevents two hosts from both doing
+so. The operator's confirmation does not replace these votes. `first_member` decides which votes are required.
 """
 
 from datetime import UTC, datetime
@@ -33,7 +34,7 @@ def wants_name(facts: RecoverFacts) -> bool:
 
 
 def replaces_served_data(facts: RecoverFacts) -> bool:
-    """Check whether replacing the data of this host's member requires confirmation by name."""
+    """Check whether the operator must confirm, by typing a member's name, before the data of this host's member is replaced."""
     # The host has a different CA, which shows that the cluster was reinstalled after the backup. The new cluster is
     # unused.
     if facts.is_reinstalled:
@@ -57,7 +58,8 @@ def refuse_unasked(facts: RecoverFacts, cluster_name: str, gone: tuple[str, ...]
             refuse_healthy(facts, cluster_name)
         _refuse_running(facts)
         if (problem := objection_to(facts)) is not None:
-            # Check the votes first, because the conflicting data may belong to the founding member.
+            # The conflicting data may belong to the host that was chosen to create the new cluster. If this host must
+            # wait for that host, report that instead of the conflict.
             refuse_bound(facts.voter, facts.votes, gone, facts.now)
             raise problem
     # At this point, either the user has confirmed the cluster name or no members are running.
@@ -66,8 +68,10 @@ def refuse_unasked(facts: RecoverFacts, cluster_name: str, gone: tuple[str, ...]
 
 
 def refuse_living_majority(facts: RecoverFacts) -> None:
-    """Raise `ClusterHealthy` if other members are serving requests. The error suggests joining their cluster, unless
-    that cluster has never contained a key and the recovery source has.
+    """Raise `ClusterHealthy` if other members are serving requests.
+
+    The error normally suggests joining their cluster. If that cluster has never been written to but the recovery source
+    has, it suggests stopping those members instead.
     """
     serving = [member for member in facts.running if member.serves]
     if not serving:
@@ -170,7 +174,7 @@ def _refuse_second_founder(facts: RecoverFacts, gone: set[str]) -> None:
 
 
 def _why_not_counted(facts: RecoverFacts, vote: Vote) -> str:
-    """Return the reason why a host's vote is not counted."""
+    """Explain why another host's `--seen` line does not count as agreement that this host may create the new cluster."""
     if vote.has_founded:
         return f"{vote.host} already belongs to a cluster that is newer than this host's data"
     if vote.founder not in ("", facts.voter.name):
@@ -190,8 +194,8 @@ def _why_not_counted(facts: RecoverFacts, vote: Vote) -> str:
 
 
 def _vote_commands(facts: RecoverFacts, missing: tuple[str, ...], gone: set[str]) -> str:
-    """Return instructions for obtaining the missing votes. If several members have identical data, every host proposes
-    the member with the lowest ID as the founding member.
+    """Return instructions for obtaining the missing votes on which member creates the new cluster. If several members
+    have identical data, every host proposes the one with the lowest member ID.
     """
     equal = [
         line for line in facts.seen if line.is_whole and line.log.last == facts.last_entry and line.name not in gone
@@ -265,14 +269,17 @@ def objection_to(facts: RecoverFacts) -> BackstayError | None:
 
 
 def _newer_member(state: ClusterState, request: Request) -> MemberState | None:
-    """Return the member whose data is newer than the recovery source, if any. Missing members are ignored here because
-    `_refuse_running` and the votes account for them.
+    """Return the member whose data is newer than the recovery source, if any.
+
+    Missing members are ignored here. They are handled by `_refuse_running` and by the hosts' votes on which host
+    creates the new cluster.
     """
     match verdict := verdicts.if_missing_are_gone(decide(state, request)):
         case verdicts.Bootstrap(newer=newer):
             return newer
         case verdicts.Stranger():
-            # A `--seen` value does not include a member list, and the recovery replaces only this host's data.
+            # Proceed, because the recovery replaces only this host's data, and the summaries passed with `--seen` do
+            # not include the other hosts' member lists.
             return None
         case verdicts.Finish() | verdicts.Repair() | verdicts.Reconnect() | verdicts.Refusing() | verdicts.Healthy():
             return None  # The local checks have already detected these cases.

@@ -69,14 +69,14 @@ _REFUSALS = (
 
 @dataclass(frozen=True, slots=True)
 class RecoverOptions:
-    """The user's options for a recovery. `program` is the etcd binary used to verify the restored directory, or None if
-    none is available.
+    """The user's options for a recovery.
 
-    `gone` names the members that are permanently lost. `seen` describes the members on other hosts, parsed from the
-    lines that `recover --look` or `--stand-by` printed there.
+    * `program`: the etcd binary used to verify the restored directory, or None if none is available
+    * `gone`: the names of the members that are permanently lost
+    * `seen`: the members on other hosts, parsed from the lines that `recover --look` or `--stand-by` printed there
+    * `choice`: the source that the caller has already chosen, or None to use `snapshot`
 
-    If `choice` is None, `snapshot` is used as the source. A caller that has already chosen the source also provides
-    `host_facts` and, for a new host, `new_files`.
+    A caller that sets `choice` also provides `host_facts` and, for a new host, `new_files`.
     """
 
     snapshot: Path
@@ -98,19 +98,19 @@ class RecoverOptions:
     """Whether the chosen source has passed a restore test with the same etcd version as `program`."""
     keeps_leases: bool = False
     confirmed_age: timedelta | None = None
-    """The age of the recovery source at the time when the operator confirmed the multi-host plan. This age determines
-    how leases are handled, even if the recovery is resumed days later.
+    """How old the data to restore was when the operator confirmed the multi-host recovery plan. The handling of etcd
+    leases is based on this age, so it does not change if the recovery is resumed days later.
     """
     is_stopped_first: bool = False
-    """Whether the plan is only a preview for `recover --hosts`. That command stops etcd on this host and on the hosts
-    in `seen` before it creates the actual plan.
+    """Whether the plan is only a preview for `recover --hosts`. Before that command creates the actual plan, it stops
+    etcd on this host and on the other hosts that have reported their state (`seen`).
     """
     accounted_for: tuple[str, ...] = ()
-    """The peer URLs of the hosts that will be stopped, taken from `ClusterPlan.accounted_for`. Used when
-    `recover --hosts` previews a plan.
+    """The peer URLs of the hosts that `recover --hosts` is going to stop. They are used when that command previews a
+    plan, and come from `ClusterPlan.accounted_for`.
     """
     former_members: frozenset[str] = frozenset()
-    """The names of the `remembered_members` that have since left the cluster."""
+    """The names of the members that are recorded in this host's backups but have since left the cluster."""
     keys: Mapping[str, KeyPlan] = field(default_factory=dict)
     """The encryption keys that each host's API server needs to decrypt the restored data, keyed by host."""
     pki: PkiWish = PkiWish.NONE
@@ -122,11 +122,12 @@ class RecoverFacts(HostFacts):
     """Information about a recoverable host and a verified recovery source. `running` lists the other members that are
     still running.
 
-    `adopts_log` is true if the source includes a member's WAL. In that case, the new cluster also keeps entries that
-    are not marked as committed, as a newly elected leader would. `last_entry` is the last of these entries.
+    `adopts_log` is true if the source includes a member's WAL. The new cluster then also keeps the entries that are not
+    marked as committed, as a newly elected leader would. `last_entry` is the last of these entries.
 
-    The hosts elect the one that bootstraps the new cluster (see `first_member`). `voter` is this host, `votes` contains
-    the other hosts' votes, and `now` is the Unix time used to expire votes.
+    Only one host may bootstrap the new cluster, so the hosts elect it: each host that goes on standby casts a vote (see
+    `first_member`). `voter` is this host, `votes` contains the other hosts' votes, and `now` is the Unix time used to
+    expire them.
     """
 
     choice: SourceChoice
@@ -145,8 +146,8 @@ class RecoverFacts(HostFacts):
     """The hosts whose committed data differs from the recovery source at the same revision."""
     agreeing: tuple[str, ...] = ()
     own_data: Survivor | None = None
-    """A summary of this host's data in `--seen` format. Set only if the source is a backup and the user passed `--seen`
-    for other hosts.
+    """A summary of this host's data, in the format that `--seen` accepts. It is set only when recovering from a backup,
+    and only if the user has passed the summaries of other hosts with `--seen`.
     """
     served_revision: int = 0
     """The highest revision that clients may have seen, based on the information available on this host."""
@@ -229,7 +230,7 @@ def gather_facts(
 
 
 class _Agreement(NamedTuple):
-    """The names of the `--seen` members whose hash matches the recovery source, and of those whose hash differs."""
+    """The names of the members reported with `--seen`, split by whether their hash matches the data being restored."""
 
     agreeing: tuple[str, ...] = ()
     disagreeing: tuple[str, ...] = ()
@@ -248,7 +249,7 @@ def _examine_source(
     local: LocalSource, own: MemberFiles, options: RecoverOptions, progress: Progress
 ) -> tuple[SourceChoice, _Agreement]:
     """Verify the recovery source unless the caller has already done so. If the source is a member's data, also compare
-    it with the hashes in the `--seen` lines.
+    it with the other members' hashes, which the operator passes with `--seen`.
     """
     choice = options.choice
     compares_hashes = bool(options.seen) and local.files is not None
@@ -303,7 +304,9 @@ def _new_cluster(old: OldCluster) -> NewCluster:
 
 
 def _not_stopped_first(old: OldCluster, options: RecoverOptions) -> OldCluster:
-    """Return `old` without the members that `recover --hosts` will stop before it creates the actual plan."""
+    """Return the old cluster without the members that `recover --hosts` is going to stop. They will no longer be
+    running when the final plan is created.
+    """
     stopping = set(old.names_at(options.accounted_for))
     if options.is_stopped_first:
         stopping.update(other.name for other in options.seen)
@@ -345,7 +348,9 @@ def _refuse_serving(found: HostFacts, host: Host, clock: Clock, choice: SourceCh
             ),
         )
     if health is None or (health.alarms and len(choice.facts.members) <= 1):
-        return  # A recovery can clear the alarm of a single-member cluster, subject to the confirmation checks.
+        # Allow the recovery, because it can clear an alarm in a single-member cluster. The checks that require the
+        # operator's confirmation still apply.
+        return
     if refusal := refusal_of(health) or why_api_server_unready(found, host, clock):
         raise errors.ClusterHealthy(
             f"nothing to recover: the cluster that `{found.cluster_name}` belongs to is available, but {refusal}",
@@ -372,8 +377,9 @@ def _refuse_serving(found: HostFacts, host: Host, clock: Clock, choice: SourceCh
 def _refuse_running(found: HostFacts, host: Host, clock: Clock, choice: SourceChoice | None) -> None:
     """Raise an error if etcd is running on the directory to recover from, because etcd may still write to its WAL.
 
-    If `choice` is given, the data has already been read without locking. In that case, a single-member etcd does not
-    block the recovery if it is not serving requests or has an active alarm, because the recovery stops it first.
+    There is one exception, which applies if the data has already been read without a lock (`choice` is given). A
+    single-member etcd that is not serving requests or has an active alarm is then allowed, because the recovery stops
+    it first.
     """
     database = found.data_directory / "member" / "snap" / "db"
     if not is_locked(database):
@@ -438,7 +444,7 @@ def _health(etcd: Installation, data_directory: Path, clock: Clock) -> Maybe[End
         if problem is None:
             return health
         if isinstance(problem, REFUSED_AND_ALIVE) and serves_reads(options, clock=clock) is False:
-            continue  # etcd rejects the credentials, but it has no quorum either.
+            continue  # The rejected credentials do not matter here, because etcd has no quorum anyway.
         if isinstance(problem, _REFUSALS) and lasts(lambda: is_locked(database), clock):
             return Unknown(what="whether etcd is healthy", why=str(problem))
     return None

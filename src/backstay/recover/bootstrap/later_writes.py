@@ -14,8 +14,8 @@ from backstay.verdict.state import FIRST_REVISION
 
 
 def refuse_later_writes(work: Work[RecoverPlan]) -> None:
-    """Raise `RecoveryOvertaken` if the member's old data has not been replaced yet and contains new writes that the
-    recovery would discard. This check is read-only.
+    """Raise `RecoveryOvertaken` if the member has accepted new writes that the recovery would discard. The check is
+    read-only, and is skipped once the member's old data has been replaced.
     """
     plan = work.plan
     if has_exchanged(work) or position_of(plan.own) == plan.old_position:
@@ -35,25 +35,26 @@ def refuse_later_writes(work: Work[RecoverPlan]) -> None:
 
 
 def _has_outgrown_restore(work: Work[RecoverPlan]) -> bool:
-    """Check whether the member's current data has a higher revision than the restored data. Used when the recovery
-    source is in the member's own directory.
+    """Check whether the member has accepted more writes since its data was restored, meaning that its revision is now
+    higher than the restored revision. This is used when the recovery source is the member's own data directory.
 
-    A lower revision means that the source has been removed. The restored data may then be the only remaining copy, and
-    a rollback would delete it.
+    A lower revision does not count, because it means that the source has been removed. The restored data may then be
+    the only remaining copy, and a rollback would delete it.
     """
     plan = work.plan
     restored = work.journal.result("restore")
     if restored is None:
-        return False  # The restore step has not run yet, so it will include the later writes.
+        return False  # The restore step has not run yet. When it does, it will include any writes made since planning.
     if plan.old_position is None and restored.get("why_incomplete") != "":
-        return False  # The plan accepted data loss without limiting it to a particular revision.
+        return False  # The plan already accepted the loss of later writes, with no limit on their revision.
     restored_revision: int = restored["revisions"][0]
     return newest_revision(plan.data_directory, plan.log_directory) > restored_revision
 
 
 def _has_unseen_data(plan: RecoverPlan) -> bool:
-    """Check whether the member contains user data at a revision other than the one recorded in the plan. Used when the
-    recovery source is outside the member's directory.
+    """Check whether the member has user data that the recovery plan did not account for, because its revision differs
+    from the one recorded in the plan. This check is used when the recovery restores from a source outside the member's
+    data directory.
     """
     if plan.old_position is None:
         return False

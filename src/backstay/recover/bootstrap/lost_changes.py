@@ -52,8 +52,8 @@ class Loss:
     changed: Keys
     deleted: Keys
     skipped_revisions: int = 0
-    """The number of revisions after the snapshot that do not correspond to writes. These revisions were skipped when
-    earlier recoveries bumped the revision.
+    """The number of revisions after the snapshot that earlier recoveries skipped when they bumped the revision. No
+    writes were made at these revisions.
     """
 
     @property
@@ -97,7 +97,7 @@ def find_loss(
 
 
 def unknown(why: str, old_directory: Path | None) -> Loss:
-    """Return a `Loss` that records why the databases could not be compared."""
+    """Return a `Loss` that says the lost changes are unknown, with the reason why the databases could not be compared."""
     return Loss(why, str(old_directory or ""), 0, 0, _NO_KEYS, _NO_KEYS, _NO_KEYS)
 
 

@@ -45,10 +45,10 @@ can increase the new cluster's term.
 
 @dataclass(frozen=True, slots=True)
 class OldCluster:
-    """The cluster's membership before the recovery. `own` is this host's member and `others` are the remaining members.
-    Members that are known only from a manifest have the ID 0.
+    """The cluster's membership before the recovery. `own` is this host's member, and `others` are the remaining
+    members. If a member is known only from a manifest, its ID is 0.
 
-    `was_emptied` is true if this host lost the old cluster's data and then created a new cluster of its own.
+    `was_emptied` is true if this host lost the old cluster's data and then started a separate, new cluster.
     """
 
     own: Member
@@ -58,7 +58,9 @@ class OldCluster:
     log_owner: Metadata = NO_LOG.owner
     """The member ID and cluster ID recorded in this host's WAL."""
     unlisted: tuple[Member, ...] = ()
-    """Hosts that are waiting to join this one but are not known to be members. Their votes are not counted."""
+    """Hosts that are waiting to join this host but are not known to be cluster members. They do not count in the vote
+    on which host starts the new cluster.
+    """
 
     @property
     def joining(self) -> tuple[Member, ...]:
@@ -117,7 +119,9 @@ def find_old_cluster(
         *(survivor.log.owner.node_id for survivor in seen),
     }
     clusters = [log.cluster_id, *(survivor.log.owner.cluster_id for survivor in seen), _usual_cluster_id(known)]
-    if was_emptied:  # The local WAL belongs to the newly created cluster, so try its cluster ID last.
+    # etcd created a new cluster here, so the local WAL belongs to that cluster instead of the old one. Try its cluster
+    # ID last.
+    if was_emptied:
         clusters = [*clusters[1:], clusters[0]]
     cluster_id = next((candidate for candidate in clusters if candidate), None)
     is_fenced = bool(others) and cluster_id is not None and ignores_strangers(etcd.version)
@@ -133,12 +137,13 @@ def with_remembered(
     etcd: Installation,
     clock: Clock,
 ) -> OldCluster:
-    """Return `old` with additional members that are known only from backups (`remembered`). Such a member is added if
-    it is running and still belongs to the cluster. If `old` has no other members, it is also added if it was reported
-    with `--seen`.
+    """Return the old cluster's membership, extended with members that are known only from backups (`remembered`).
 
-    After a disk has been wiped, backups may be the only record of these members, because they may have joined after the
-    recovery source was saved.
+    These members may have joined after the recovery source was saved, so once a disk has been wiped, backups may be the
+    only record of them. Such a member is added in two cases:
+
+    * It is running and still belongs to the cluster.
+    * It was reported with `--seen`, and `old` has no other members.
     """
     listed = (old.own, *old.others)
     forgotten = [member for member in _once_each([*listed, *remembered]) if member not in listed]
@@ -166,12 +171,14 @@ def with_remembered(
 
 
 def still_belongs(lists: Collection[str], own: str, present: Collection[str], *, is_alone: bool) -> bool:
-    """Check whether a member that is known only from a backup belongs to the same cluster as the member `own`. `lists`
-    is the member list that the other member reports.
+    """Check whether another member, which is known only from a backup, belongs to the same cluster as this host's
+    member, `own`. `lists` is the member list that the other member reports.
 
-    The member belongs if its list includes `own`. After all disks are wiped, however, each host may create its own
-    cluster, which others may then join. The member therefore also belongs if `own` is alone and the list contains only
-    names in `present`. `present` omits former members because their hosts may have been repurposed.
+    Normally, it belongs to the cluster if its member list includes `own`.
+
+    After all disks have been wiped, however, each host may create its own cluster, which other hosts may then join. If
+    `own` is alone in its cluster, the other member is therefore also accepted if it lists only current members
+    (`present`). Former members are not in `present`, because their hosts may have been repurposed.
     """
     return own in lists or (is_alone and bool(lists) and set(lists) <= set(present))
 
@@ -257,8 +264,9 @@ def stored_in(database: Path) -> PresentStore:
 def _was_emptied(store: PresentStore, source_members: Sequence[Member], source_revision: int, *, is_new: bool) -> bool:
     """Check whether this host created a new cluster of its own after the recovery source was saved.
 
-    The first kubeadm control-plane host does so if it starts with an empty disk. Its database then has a lower revision
-    than the source, although the source lists a member with the same peer URL.
+    The first kubeadm control-plane host creates a new cluster if it starts with an empty disk. This can be recognised
+    because the source lists a member with this host's peer URL, but the host's database has a lower revision than the
+    source.
     """
     if len(store.members) != 1 or (store.revision >= source_revision and not is_new):
         return False
@@ -279,10 +287,13 @@ def _named_members(etcd: Installation) -> Iterator[Member]:
 def known_members(
     etcd: Installation, present: Sequence[Member], source_members: Sequence[Member] = ()
 ) -> tuple[Member, ...]:
-    """Return the cluster's members, including this host's. Uses the `present` members if there are any, otherwise the
-    members in the recovery source and the manifest.
+    """Return the cluster's members, including this host's.
 
-    If `present` or `source_members` contains only one member, that member is assumed to be this host's and is omitted.
+    The current member list, `present`, is used unless it is empty. Otherwise, the members are taken from the recovery
+    source (`source_members`) and etcd's manifest.
+
+    If `present` or `source_members` has only one entry, that entry is assumed to be this host's own member and is
+    ignored.
     """
     return _several(present) if present else _once_each([*_several(source_members), *_named_members(etcd)])
 

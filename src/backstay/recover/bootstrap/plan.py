@@ -134,11 +134,13 @@ class RecoverPlan(new_host.InstallingPlan):
     continued_backups: tuple[str, ...] = ()
     given_up_backups: tuple[str, ...] = ()
     counted_keys: int | None = None
-    """`continued_backups`, `given_up_backups` and `counted_keys` are copied to the corresponding fields of the
-    `RecoveryRecord`.
+    """The number of restored etcd keys that the mass deletion check takes into account. This field and the two above
+    are copied to the `RecoveryRecord`.
     """
     is_built: bool = False
-    """Whether `snapshot` is the already restored data directory, which `new_data.build` writes before the journal is created."""
+    """Whether `snapshot` refers to a data directory that has already been restored. `new_data.build` writes that
+    directory before the recovery journal is created.
+    """
     is_timed_by_drill: bool = False
     drilled_sha256: str = ""
     """The source's SHA-256, if the same data has passed a restore test with `program`. In that case, the test is not
@@ -155,8 +157,10 @@ class RecoverPlan(new_host.InstallingPlan):
     or its etcd member never started.
     """
     old_position: DataPosition | None = None
-    """The last WAL entry and the revision of the data that will be replaced. None if etcd is still serving user data,
-    because in that case the operator's confirmation also covers the loss of any further writes.
+    """The last WAL entry and the revision of the data that the recovery will replace.
+
+    This is None if etcd is still serving user data. That data can keep changing, and by confirming the plan the
+    operator also accepts the loss of any further writes.
     """
     pki: PkiAction = PkiAction.NONE
     is_reinstalled: bool = False
@@ -192,7 +196,8 @@ class RecoverPlan(new_host.InstallingPlan):
     @property
     def join_command(self) -> str:
         """The command that the other hosts run to join the new cluster."""
-        # Pass on `--gone` so that the joining hosts do not expect the lost members either.
+        # Include the `--gone` options so that the joining hosts also know which members are permanently lost and do not
+        # expect them.
         gone = options("--gone", self.gone if self.expected else ())
         return suggest(OWN, "sudo backstay recover --join {} --founder {}{}", self.join_url, self.founder, gone)
 
@@ -327,8 +332,8 @@ def _age(choice: SourceChoice, now: datetime) -> timedelta | None:
 
 
 def _rows(choice: SourceChoice, why_others_unknown: str) -> tuple[SourceRow, ...]:
-    """Return the candidate sources with their estimated data loss. The estimates are relative to this member's last
-    write, so they are omitted if other members may have newer writes.
+    """Return the candidate sources, each with an estimate of how much data would be lost. The loss is measured from
+    this member's last write. If other members may have newer writes, the estimates are omitted.
     """
     if why_others_unknown:
         return tuple(replace(row, lost_seconds=None, lost_revisions=None) for row in choice.rows)
@@ -527,8 +532,10 @@ def _situation_without_control_plane(facts: RecoverFacts) -> str:
 
 
 def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, options: RecoverOptions) -> list[str]:
-    """Return the notices to show with the plan. Notices about other hosts are included only for a manual host-by-host
-    recovery, because a multi-host plan already covers them.
+    """Return the notices to show with the plan.
+
+    Notices about other hosts are included only if the operator recovers the hosts manually, one at a time. A multi-host
+    plan already covers them.
     """
     notices, is_by_hand = [*facts.choice.notices, *facts.warnings], not options.is_stopped_first
     if facts.etcd.start_command and facts.etcd.process:
@@ -540,7 +547,8 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, option
                 "replace the cluster's data, you must confirm by typing the name of this host's etcd member"
             )
         )
-    # Show the objection as a notice, because passing the cluster name in advance overrides it.
+    # If another host has newer or conflicting data, show that as a notice. Passing --cluster-name in advance overrides
+    # the error, so the operator might not see it otherwise.
     if is_by_hand and (objection := objection_to(facts)) is not None:
         notices.append(objection.what)
     if facts.is_database_removed and not facts.etcd.start_command:

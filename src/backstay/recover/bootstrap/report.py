@@ -22,15 +22,16 @@ from backstay.snapshot.opened import Unpacking
 
 @dataclass(frozen=True, slots=True)
 class RecoverReport:
-    """The report for a recovered control plane. `seconds_to_ready` is the time from the start of the recovery until
-    `/readyz` succeeded.
+    """The report on a recovered control plane.
 
-    `proof` is `quarantine` if an isolated etcd verified a copy of the restored data before it was used, and `offline`
-    otherwise. `proven_by` is that etcd's name and version. Each of the `next_hosts` must join the new cluster by
-    running `next_command`.
-
-    `lost_nothing` is true only if every acknowledged write is known to be restored. `lost_revisions` and `lost_seconds`
-    are the plan's estimates, for use when `loss` could not be determined key by key; they are None if unknown.
+    * `seconds_to_ready`: the time from the start of the recovery until `/readyz` succeeded
+    * `proof`: how the restored data was verified. It is `quarantine` if an isolated etcd verified a copy of the data
+      before it was used, and `offline` otherwise
+    * `proven_by`: the name and version of that isolated etcd
+    * `next_hosts`: the hosts that must still join the new cluster, each by running `next_command`
+    * `lost_nothing`: true only if every acknowledged write is known to have been restored
+    * `lost_revisions`, `lost_seconds`: the plan's estimates of the data loss, or None if unknown. They are used if the
+      lost keys (`loss`) could not be determined individually
     """
 
     id: str
@@ -216,8 +217,8 @@ def _loss(plan: RecoverPlan, why_incomplete: str, unpacking: Unpacking | None) -
             first.kept,
         )
     if plan.rolled_with is not None or plan.local.reads_log_of(plan.own) or plan.snapshot == plan.own.database:
-        # The source already includes everything that is readable in the old data, so a comparison would not find any
-        # differences.
+        # Skip the comparison. The recovery source already includes everything that can be read from the old data
+        # directory, so there cannot be any differences.
         return unknown(why_incomplete, first.kept) if why_incomplete else nothing(first.kept)
     return find_loss(
         plan.after_exchange(plan.snapshot),

@@ -18,14 +18,19 @@ from backstay.text.plural import counted
 from backstay.text.values import span_text
 
 LOCK_SECONDS = 3600
-"""The longest TTL for which a lease is assumed to represent a lock. A lease with a longer TTL is assumed to control the
-expiry of ordinary data. Such a lease is kept unless it could have expired since the source was saved.
+"""Leases with a TTL up to this length are assumed to represent locks.
+
+A lease with a longer TTL is assumed to control the expiry of ordinary data. A recovery keeps such a lease unless it
+could have expired since the source was saved.
 """
 
 
 def longest_stale_ttl(source: SourceFacts, age: timedelta | None, *, is_complete: bool) -> int:
-    """Return the longest TTL among the stale leases, or 0 if no lease is stale. `age` is the age of the source, or None
-    if unknown.
+    """Return the TTL up to which a recovery drops leases, or 0 if it drops none. A lease is dropped if it probably
+    represents a lock, or if it could have expired since the source was saved. No leases are dropped if `is_complete` is
+    set.
+
+    `age` is the age of the source, or None if unknown.
     """
     if is_complete:
         return 0
@@ -56,8 +61,8 @@ def lease_notices(source: SourceFacts, stale_ttl: int, *, is_complete: bool, kee
 
 
 def foreign_lease_notices(keys: Sequence[str], *, is_complete: bool) -> Iterator[str]:
-    """Yield a warning if other applications share etcd with Kubernetes and their locks may revert. `keys` lists those
-    applications' keys that are attached to leases.
+    """Yield a warning if other applications share etcd with Kubernetes, because the recovery may return their locks to
+    previous owners. `keys` lists those applications' keys that are attached to leases.
     """
     if keys and not is_complete:
         yield (

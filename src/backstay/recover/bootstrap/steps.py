@@ -105,9 +105,9 @@ def guard_manifest(work: Work[RecoverPlan]) -> Result:
 def start_etcd(work: Work[RecoverPlan]) -> Result:
     """Start the production etcd on the restored directory and verify its responses.
 
-    The HashKV comparison is skipped if the isolated test etcd has just passed it. Checking the keys at the bumped
-    revision is then enough to show that the production etcd uses the same data. The comparison is not skipped after a
-    resume, because the directory may have changed in the meantime.
+    If an isolated test etcd has just passed the HashKV comparison on this directory, the comparison is not repeated.
+    Checking the keys at the bumped revision is then enough to show that the production etcd uses the same data. A
+    resumed recovery always repeats the comparison, because the directory may have changed in the meantime.
     """
     component = work.plan.component(ETCD)
     if component is not None:
@@ -165,14 +165,15 @@ def _remove_leftovers(work: Work[RecoverPlan]) -> None:
     """
     plan = work.plan
     targets = [directory for directory in (plan.data_target, plan.log_target) if directory is not None]
-    # Early releases wrote to NAME.part first. The name contains this plan's ID, so it cannot belong to another process.
+    # Early backstay releases wrote to NAME.part first, so remove that too. NAME contains this plan's ID, so the
+    # directory cannot belong to another process.
     leftovers = [
         verify.quarantine_directory(plan),
         *(directory.with_name(f"{directory.name}.part") for directory in targets),
     ]
     etcd = plan.component(ETCD)
-    # etcd may have used the restored data even if the swap is not in the journal: systemd starts it if the host reboots
-    # at that point, or the operator may have started it manually.
+    # etcd may have run on the restored data even if the journal does not record the directory swap as finished. systemd
+    # starts etcd if the host reboots at that point, and the operator may have started etcd manually.
     may_be_used = (
         etcd is not None
         and etcd.supervisor in (Supervisor.UNIT, Supervisor.K0S, Supervisor.PERSON)

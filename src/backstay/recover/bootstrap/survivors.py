@@ -2,8 +2,9 @@
 
     cp2 member=1f3a cluster=9c01 last=3,13 revision=12 hash=2718 compacted=-1 data=whole state=bound for=cp1 at=20261124T184827Z
 
-`for` and `at` are the vote of a host that is on standby (see `first_member`). `log=whole` follows `data=damaged` if the
-database is corrupt but the WAL is intact.
+A host on standby votes for the host that should start the recovered cluster (see `first_member`). `for` is the host
+that it voted for, and `at` is the time of the vote. If the database is corrupt but the WAL is intact, the line contains
+`data=damaged log=whole`.
 """
 
 import re
@@ -31,9 +32,9 @@ from backstay.verdict.state import NO_ENTRY, Data, EntryId, MemberState, RaftLog
 WHOLE, DAMAGED, NONE, IN_USE = "whole", "damaged", "none", "in-use"
 RUNNING, STOPPED, STANDING_BY = "running", "stopped", "standing-by"
 RECOVERING = "recovering"
-"""The state of a standby host that has already started to bootstrap a cluster and may still complete that recovery."""
+"""The state of a standby host that has already started to bootstrap a cluster itself and could still finish doing so."""
 BOUND = "bound"
-"""The state of a standby host that has voted for a specific host to bootstrap the cluster."""
+"""The state of a standby host that has agreed to let a specific host bootstrap the new cluster."""
 
 _BEHIND_ALL = 1 << 62
 """A value greater than any Raft index. Reading a WAL from this index finds its last entry even if earlier entries are missing."""
@@ -64,8 +65,8 @@ NO_LOG = LogEnd(Metadata(MemberId(0), ClusterId(0)), NO_ENTRY)
 
 @dataclass(frozen=True, slots=True)
 class Survivor:
-    """A summary of the etcd member on one host. If `data` is `whole`, then `revision`, `hash` and `compact_revision`
-    describe its committed entries.
+    """A summary of the etcd member on one host. If the member's data is intact (`data` is `whole`), then `revision`,
+    `hash` and `compact_revision` describe the state after its committed entries.
     """
 
     name: str
@@ -79,7 +80,9 @@ class Survivor:
     at: str = ""
     """The time of the vote, in the same format as a recovery plan ID."""
     has_whole_log: bool = False
-    """Whether the WAL is complete even though the member's data is corrupt."""
+    """Whether the WAL is known to be complete. It is checked only if the member's data is corrupt or, in a remote
+    inspection, in use by a running etcd that has stored writes.
+    """
     lacks_preallocation: bool = False
     """Whether the last WAL segment has no preallocated space after its last record, which is normal only in a restored cluster."""
 
@@ -213,9 +216,9 @@ def uncommitted_entries(files: MemberFiles) -> int:
     """Return the number of entries at the end of a member's WAL that are not known to be committed, or 0 if the WAL
     cannot be read.
 
-    The commit index reaches the WAL only with the next write, so it can lag on a crashed member even after an idle
-    hour. The database's Raft index is therefore used too: etcd applies only committed entries, and a later term cannot
-    discard them.
+    etcd saves a new commit index to the WAL only with the next write. The saved index can therefore be out of date even
+    if the member was idle for an hour before it crashed. For this reason, entries that were applied to the database
+    also count as committed: etcd applies only committed entries, and a later term cannot discard them.
     """
     try:
         log = read_segments(files.log, _BEHIND_ALL, newest=copied)

@@ -50,10 +50,11 @@ class Prediction:
 
 
 def prove_in_quarantine(work: Work[RecoverPlan], program: EtcdProgram, prediction: Prediction) -> RecoveryProof:
-    """Start `program` in isolation on a copy of the restored directory and compare its responses with `prediction`.
+    """Test the restored data directory by starting an isolated etcd (`program`) on a copy of it. etcd's responses are
+    compared with the expected results in `prediction`.
 
-    Raises `EtcdDoesNotStart`, `RecoveryUnproven` or a file system error. The copy is always removed; if this process is
-    killed, the next recovery removes it.
+    Raises `EtcdDoesNotStart`, `RecoveryUnproven` or a file system error. The copy is always removed. If this process is
+    killed, the next recovery removes the copy.
     """
     plan = work.plan
     log_path = work.journal.path.with_name("quarantine.log")

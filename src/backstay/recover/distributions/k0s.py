@@ -90,8 +90,8 @@ def plan(reset: Reset) -> RestoreProcedure:
         )
 
     def is_wanted(name: str) -> bool:
-        """Check whether a file from the backup should be restored. When recovering this host's own data, a missing
-        manifest is assumed to have been deleted intentionally.
+        """Check whether a file from the backup should be restored. If the recovery uses this host's own data, a
+        manifest that is missing from the host is assumed to have been deleted intentionally and is not restored.
         """
         if is_reinstalled:
             return True
@@ -132,10 +132,11 @@ def plan(reset: Reset) -> RestoreProcedure:
 
 
 def refuse_new_authorities(choice: SourceChoice, controller: K0sController, files: HostFiles) -> tuple[str, ...]:
-    """Check that this host's CAs still match the backup, and return any warnings. The check applies to a recovery that
-    replaces only etcd's data and does not use this host's WAL.
+    """Check that this host's CAs still match the backup, and return any warnings. This check is for recoveries that
+    replace only etcd's data and do not use this host's WAL.
 
-    Raises `LayoutUnsupported` if k0s has replaced the CAs, because only the `k0s restore` procedure can restore them.
+    Raises `LayoutUnsupported` if k0s has created new CAs. Restoring etcd's data is then not enough, and only the
+    `k0s restore` procedure can bring back the old CAs.
     """
     try:
         saved = _saved_authorities(choice.local.path, choice.companions())
@@ -291,10 +292,11 @@ def _saved_authorities(source: Path, companions: Sequence[CompanionFile]) -> Map
 
 
 def _has_other_authorities(files: HostFiles, controller: K0sController, saved: Mapping[str, bytes]) -> bool:
-    """Check whether this host has CA keys and none of them match the `saved` keys, as happens when k0s starts on an
-    empty disk.
+    """Check whether this host has different CA keys from the backup (`saved`), as happens when k0s starts on an empty
+    disk.
 
-    A rotation of the cluster's CA leaves some of the keys unchanged.
+    This requires that the host has CA keys and that none of them match. A partial match does not count, because
+    rotating the cluster's CA also changes some of the keys but leaves others unchanged.
     """
     is_same = []
     for name, key in saved.items():

@@ -52,7 +52,9 @@ _PLANS: Mapping[Distribution, Callable[[Reset], RestoreProcedure]] = {
     Distribution.TALOS: talos.plan,
 }
 _WITHOUT_BUMP = replace(CHANGES, bump=None, keep_revision=True)
-"""The restore changes for OpenShift, whose restore script bumps the revision itself."""
+"""The changes to apply when restoring for OpenShift. They omit the revision bump, because OpenShift's restore script
+performs it.
+"""
 
 
 def distribution_of(discovery: EtcdHost) -> Distribution | None:
@@ -108,7 +110,7 @@ def prepare(
         nodes = _nodes(facts.members, None if is_remote else _this_node(discovery, files))
         if is_on_node and discovery.chosen is not None:
             nodes = _with_later(nodes, [member for member in present.members if member.name != discovery.chosen.name])
-        # Use the original source, from before it was rolled forward with a WAL.
+        # Use the source as it was selected, without the WAL entries that were later replayed on top of it.
         local = choice.local if choice is not None else LocalSource(source)
         reset = Reset(
             distribution=distribution,

@@ -61,8 +61,10 @@ class DistributionProcedure:
 
 @dataclass(frozen=True, slots=True)
 class JoinProcedure:
-    """The commands that join this host to a cluster. `content` is the new content of the configuration file `settings`,
-    and must be written before the commands are run. `lines` lists the lines that it adds.
+    """The commands that join this host to a cluster.
+
+    Before the commands are run, the configuration file at `settings` must be replaced with `content`. `lines` lists the
+    lines that this adds to the file.
     """
 
     steps: tuple[Step, ...]
@@ -109,8 +111,8 @@ class Reset:
         return found.files if found is not None else ()
 
     def absent_encryption(self, restored: str) -> list[str]:
-        """Return a note for each backed-up EncryptionConfiguration that is missing on this host, skipping paths that
-        contain the substring `restored`.
+        """Return a note for each EncryptionConfiguration that is in the backup but missing on this host. A file is
+        skipped if its path contains the string passed as `restored`.
         """
         paths = (file.listed.path for file in self.companions if file.listed.kind == ENCRYPTION)
         return [

@@ -50,8 +50,8 @@ _TOKENS = frozenset({"token", "t", "token-file"})
 
 
 def plan(reset: Reset) -> RestoreProcedure:
-    """Plan a cluster reset from a snapshot with a bumped revision. The backup's token is also written if the data
-    requires it and this host does not have it.
+    """Plan a cluster reset that restores a snapshot with a bumped revision. If the restored data requires the server
+    token from the backup and this host does not have that token, the plan also writes the token to a file.
     """
     server = _server_of(reset.distribution, reset.files)
     target = reset.files.path(f"{STATE}/reset-{reset.id}.db")
@@ -108,8 +108,8 @@ def plan_join(distribution: Distribution, url: str, files: HostFiles, member: st
         added["server"] = f"https://{in_url(urlsplit(url).hostname or url)}:{port}"
     if _TOKENS.isdisjoint(server.settings):
         if files.may_exist(own := f"{server.directory}/token"):
-            # The server generated this token file but does not read it when joining unless it is configured
-            # explicitly.
+            # The server generated this token file itself, but uses it for joining only if the `token-file` setting
+            # points to it.
             added["token-file"] = own
         else:
             notes.append(
@@ -206,7 +206,8 @@ def _flags_of_reset(server: Server) -> Command:
     if server.data_dir != server.distribution.usual_directory:
         words.append(f"--data-dir={server.data_dir}")
     if server.settings.get("etcd-s3") == "true":
-        words.append("--etcd-s3=false")  # Otherwise, the reset would look for the snapshot in the S3 bucket.
+        # With S3 enabled, the cluster reset would look for the snapshot in the bucket.
+        words.append("--etcd-s3=false")
     return flags(words)
 
 
@@ -237,7 +238,9 @@ def _fits_data(token: bytes, reset: Reset) -> bool:
 
 
 def _has_server_line(files: HostFiles, path: str) -> bool:
-    """Check whether `_PUT_ASIDE` would remove the `server` setting from this file without affecting other settings."""
+    """Check whether the `sed` command in `_PUT_ASIDE` would comment out the `server` setting in this file without
+    affecting other settings.
+    """
     with contextlib.suppress(OSError, ValueError):
         before = files.read(path)
         after = re.sub(f"(?m){_SERVER_LINE}", r"# \g<0>", before)

@@ -18,8 +18,8 @@ _FASTEST = 1
 
 
 class Archive:
-    """A tar archive that is being written. The top `skipped` directory levels have no entries, so extraction does not
-    change their permissions.
+    """A tar archive that is being written. `skipped` is the number of top directory levels for which no entries are
+    written, so that extracting the archive does not change the permissions of those directories.
     """
 
     def __init__(self, archive: tarfile.TarFile, directory_mode: int, skipped: int, time: int) -> None:

@@ -1,9 +1,11 @@
-"""Adds and removes the bootstrap guard, a change to etcd's manifest or systemd unit that prevents it from creating a
+"""Adds and removes the bootstrap guard, a change to etcd's manifest or systemd unit that prevents etcd from creating a
 new cluster on an empty disk.
 
 The kubelet restarts a pod when its manifest changes, so the manifest is edited while it is outside the kubelet's
-directory. The original is saved next to the journal. If a rollback returns a host to an empty disk, the guard stays in
-place, because etcd would otherwise create an empty cluster alongside the old one.
+directory. The original file is saved next to the recovery journal.
+
+If a rollback leaves a host with an empty disk again, the guard stays in place. Without the guard, etcd would create an
+empty cluster alongside the old one.
 """
 
 import contextlib
@@ -60,7 +62,8 @@ def remove_guard(work: Work[HostPlan]) -> None:
         return
     try:
         guarded = _files_of_unit(work, component.place)
-    except OSError, ValueError:  # `install_guard` failed with the same error and did not change any files.
+    except OSError, ValueError:
+        # There is nothing to undo, because `install_guard` failed with the same error before it changed any files.
         return
     for name, path in guarded.items():
         _put_back(work, name, path)
@@ -68,7 +71,9 @@ def remove_guard(work: Work[HostPlan]) -> None:
 
 
 def update_guard(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> None:
-    """After a rollback, remove the bootstrap guard if the old data was restored, or install it if the host had no old data."""
+    """Update the bootstrap guard after a rollback. The guard prevents etcd from creating a new cluster on an empty
+    disk, so it is removed if the host has its old data back, and installed if the host had no old data.
+    """
     if has_log(work.plan):
         remove_guard(work)
     else:
@@ -76,8 +81,8 @@ def update_guard(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> None:
 
 
 def discard_original(beside_journal: Path, pki: SavedPki, disk: Disk) -> None:
-    """Delete the saved original manifest if `pki` installed it from the backup, so that a rollback restores the host's
-    own manifest instead.
+    """Discard the copy of etcd's manifest that was saved for a rollback, if that manifest was itself installed from the
+    backup (by `pki`). A rollback then restores the host's own manifest instead.
     """
     original = beside_journal / _ORIGINAL
     if file_status.exists(original) and original.read_bytes() in pki.installed_files().values():

@@ -206,9 +206,10 @@ def _open_to_etcd(plan: HostPlan, disk: Disk) -> None:
 
 
 def _has_lost_new_directory(work: Work[HostPlan], swap: DirectoryExchange) -> bool:
-    """Check whether the new directory was deleted while the old one was still in place.
+    """Check whether the new data directory was deleted before it could be swapped with the old one.
 
-    From the directory names alone, this case is indistinguishable from a completed swap on a host that had no old data.
+    The directory names alone do not show this, because they look the same as after a completed swap on a host that had
+    no old data. The recovery journal is used to tell the two cases apart.
     """
     if work.journal.result("exchange") is not None:
         return False
@@ -244,11 +245,13 @@ def has_exchanged(work: Work[HostPlan]) -> bool:
 
 
 def put_old_data_back(work: Work[HostPlan], *, written_by: str) -> None:
-    """Move the old data directories back. This also works after a failed or interrupted recovery, and after an
-    interrupted rollback.
+    """Move the original data directories back into place. This also works after a failed or interrupted recovery, and
+    after an interrupted rollback.
 
-    `written_by` is the name of the step that creates the new directories. If the old data was never moved, components
-    are not stopped, because a component that failed to stop during the recovery would fail again.
+    `written_by` is the name of the recovery step that creates the new directories.
+
+    The control-plane components are stopped only if the original data was actually moved. Otherwise, a component that
+    failed to stop during the recovery would also make the rollback fail.
     """
     if not work.journal.has_begun(written_by) or work.journal.state is State.OLD_DATA_BACK:
         return

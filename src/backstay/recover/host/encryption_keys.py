@@ -46,8 +46,10 @@ class KeyPlan:
 
 
 def plan_keys(host: HostKeys, check: Check, saved: Iterable[str]) -> KeyPlan:
-    """Plan the encryption keys that `host` needs to decrypt the data. `saved` yields other configurations in order of
-    preference and is consumed lazily.
+    """Determine which encryption keys must be added so that the API server on `host` can decrypt the data.
+
+    Missing keys are taken from the EncryptionConfigurations in `saved`, which are in order of preference and are read
+    only as needed.
     """
 
     @cache
@@ -99,10 +101,10 @@ def beside_cluster(plan: KeyPlan, host: HostKeys, newest: Mapping[str, KeyValue]
 
 
 def beside_each_other(plans: Mapping[str, KeyPlan], hosts: Mapping[str, HostKeys]) -> dict[str, KeyPlan]:
-    """Adjust the `plans` so that the API servers on all `hosts` can decrypt each other's writes.
+    """Adjust the planned encryption keys so that the API servers on all `hosts` can decrypt each other's writes.
 
-    The other hosts are adapted to the most common configuration or, if a new host is being set up, to the configuration
-    from the backup.
+    One configuration serves as the reference, and the other hosts are adapted to it. Normally, this is the
+    configuration that most hosts use. If a new host is being set up, it is the configuration from the backup.
     """
     votes = Counter(host.text for host in hosts.values() if host.text)
     fitted: dict[str, KeyPlan] = {}
@@ -152,8 +154,10 @@ def stage_keys(keys: KeyPlan, files: HostFiles, staged: Path, disk: Disk) -> Key
 
 
 def with_keys[Plan: InstallingPlan](plan: Plan, keys: KeyPlan) -> Plan:
-    """Return `plan` with a step that installs the staged encryption keys while the API server is stopped. No step is
-    added if the keys are unchanged, or if the plan is for a new host and therefore already has this step.
+    """Return `plan` with an extra step that installs the updated encryption keys while the API server is stopped.
+
+    No step is added if the keys are unchanged. A plan for a new host does not get one either, because it already has
+    this step.
     """
     plan = replace(plan, notices=(*keys.notices, *plan.notices), unreadable=keys.unreadable)
     if not keys.text or plan.is_for_new_host:
@@ -167,8 +171,8 @@ def with_keys[Plan: InstallingPlan](plan: Plan, keys: KeyPlan) -> Plan:
 
 
 def unreadable_problem(unreadable: Sequence[str]) -> str:
-    """Return the health problem to report if the operator has accepted undecryptable values, or an empty string if
-    there are none.
+    """Return the health problem to report when the operator has chosen to continue despite values that cannot be
+    decrypted. Return an empty string if there are no such values.
     """
     return f"the API server cannot read {unreadable[0]}" if unreadable else ""
 

@@ -66,8 +66,9 @@ class HostFacts:
     """Information about a host whose control plane can be stopped and restarted. Paths are as seen by this process,
     with symlinks resolved.
 
-    `rivals` lists duplicate manifests that the kubelet also runs. `aside` is the directory to which the manifests were
-    moved, or None if the control plane has not been stopped.
+    * `rivals`: duplicate manifests that the kubelet also runs
+    * `aside`: the directory to which the manifests were moved to stop the control plane, or None if it has not been
+      stopped
     """
 
     etcd: Installation
@@ -204,8 +205,8 @@ def _is_on_other_mount(host: Host, log_directory: Path | None, data_mount: DiskS
 def of_host(facts: HostFacts, began: datetime, host_root: Path, aside: Path | None = None) -> dict[str, Any]:
     """Return the `HostPlan` fields for this host.
 
-    Manifests will be moved to `aside` if it is given. Otherwise, the plan reuses the directory from an earlier plan or,
-    if there is none, chooses a new one.
+    `aside` is the directory that will hold the manifests while the control plane is stopped. If it is not given, the
+    directory from an earlier plan is reused. If there is no such directory either, a new one is chosen.
     """
     identifier = began.strftime(ID_FORMAT)
     credentials = facts.etcd.credentials

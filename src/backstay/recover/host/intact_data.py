@@ -78,7 +78,8 @@ def newer_log(data_dir: Path, log_dir: Path | None, silent_mounts: Sequence[Moun
     ids = {own.owner.node_id, *_member_ids(data_dir)} - {0}
     for folder in others:
         found = end_of_log(folder)
-        # Compare indices instead of terms, because a new, empty WAL has a later term but starts at index 1.
+        # Compare Raft indices instead of terms. A new, empty WAL has a later term and would look more recent, but its
+        # indices start at 1.
         if found.owner.node_id in ids and found.last.index > own.last.index:
             return folder
     return None

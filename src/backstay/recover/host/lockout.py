@@ -101,7 +101,7 @@ class HostEvidence:
     unread_backups: Sequence[str] = ()
     """The backups that may contain the host's CA but could not be checked."""
     successors: Sequence[str] = ()
-    """Backups that show that the backed-up CA was later replaced and that a cluster was in use with the new CA."""
+    """The backups that show that the backed-up CA is outdated: it was later replaced, and a cluster was in use with the new CA."""
     absent_hosts: Sequence[str] = ()
     """The control-plane hosts that are not included in the recovery plan."""
 
@@ -152,8 +152,8 @@ def find_lockout(
         return Lockout(notices=_lost_flags(source, comparison, saved.files, files))
     change = ControlPlaneChange({}) if isinstance(host, ManualHost) else change_on(host, files, saved, now)
     history = _key_history(source, comparison, saved.files, list(replaced), files)
-    # After `--pki keep`, new backups contain the restored data together with the new installation's keys, which must
-    # not be mistaken for a CA rotation.
+    # After a recovery with `--pki keep`, new backups combine the restored data with the new installation's keys. This
+    # looks like a CA rotation but must not be treated as one.
     is_rotated = bool(history.holders) and awaited_pki(host, LocalDisk(), now) is None
     evidence = HostEvidence(
         name=name,
@@ -182,10 +182,10 @@ def find_lockout(
 
 
 def earlier_lockout(host: Host, files: HostFiles, now: datetime) -> Lockout:
-    """Check whether an earlier recovery kept the host's new CAs, which locks out the cluster's original clients.
-    Returns `NO_LOCKOUT` if it did not.
+    """Check whether the cluster's original clients are locked out because an earlier recovery kept the host's new CAs.
+    Returns `NO_LOCKOUT` if they are not.
 
-    This situation cannot be detected from later backups, because they contain only the new keys.
+    Backups taken after that recovery contain only the new keys, so they cannot be used to detect the lockout.
     """
     awaited = awaited_pki(host, LocalDisk(), now)
     if awaited is None:
@@ -241,13 +241,14 @@ def _present_keys(path: str, files: HostFiles) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class _KeyHistory:
-    """The titles of backups that are evidence against the host having been reinstalled."""
+    """The backups, by title, that cast doubt on whether the host's keys differ because it was reinstalled."""
 
     holders: list[str] = field(default_factory=list)
-    """Backups that were taken before the data loss and already contain the host's current CAs or signing keys."""
+    """Backups from before the data loss that already contain the CAs or signing keys that the host has now."""
     successors: list[str] = field(default_factory=list)
-    """Backups that show that the backed-up CAs or signing keys were replaced. Such a backup either continues the
-    source's history with different keys, or belongs to another cluster that was in use with the host's current keys.
+    """Other backups that show that the CAs or signing keys in the recovery source have since been replaced. There are
+    two kinds: a later backup of the same history that has different keys, and a backup of another cluster that was in
+    use with the host's current keys.
     """
     unread: list[str] = field(default_factory=list)
     """Backups that could not be checked."""
@@ -256,11 +257,13 @@ class _KeyHistory:
 def _key_history(
     source: Reading, comparison: SourceComparison, saved: Files, paths: Sequence[str], files: HostFiles
 ) -> _KeyHistory:
-    """Search the backups for the host's current CAs and signing keys, and for keys that replaced the `saved` ones."""
+    """Search the backups for the CAs and signing keys that the host uses now. Also look for signs that the keys in the
+    recovery source (`saved`) were later replaced.
+    """
     history = _KeyHistory()
     authorities = [path for path in paths if path.endswith(_AUTHORITIES)] or paths
     for backup, relation in _backups_in_use(source, comparison):
-        # The source has the old CA, so only a later backup can contain its replacement.
+        # The recovery source contains the old CA, so a CA that replaced it can only be in a later backup.
         is_later = backup.time is None or source.time is None or backup.time > source.time
         companions = caught(backup.companions)
         if isinstance(companions, BackstayError):
@@ -282,7 +285,9 @@ def _key_history(
 
 
 def _backups_in_use(source: Reading, comparison: SourceComparison) -> Iterator[tuple[Candidate, Relation]]:
-    """Yield each backup and its relation to `source`, skipping backups of a new, unused installation."""
+    """Yield each backup and how its data relates to `source`. Backups of a newly installed cluster that was never used
+    are skipped.
+    """
     backups = [one for one in comparison.reader.candidates if one.kind is Kind.BACKUP and one.backup is None]
     comparison.add(backup.newest for backup in backups if not backup.is_last_resort)
     for backup in backups:
@@ -297,14 +302,17 @@ def _contains_keys(saved: Files, paths: Sequence[str], files: HostFiles) -> bool
 
 
 def _lost_flags(source: Reading, comparison: SourceComparison, saved: Files, files: HostFiles) -> tuple[str, ...]:
-    """Return a notice about control-plane flags that differ from the backup, if the operator copied the backed-up keys
-    to the host before running `kubeadm init`.
+    """Return a notice that lists the control-plane flags that differ from the backup and were not restored.
+
+    This applies if the operator copied the backed-up keys to a reinstalled host before running `kubeadm init`. The new
+    installation then already uses those keys, and the recovery does not restore the flags.
     """
     flags = differing_portable_flags(saved, present_files(files, saved))
     if not flags or not comparison.has_new_cluster(source.state):
         return ()
     if not any(comparison.is_own(one) and comparison.is_fresh(one) for one in comparison.reader.candidates):
-        # The host was not reinstalled and only etcd's data was wiped, so the operator must have changed the flags.
+        # Only etcd's data was wiped. A reinstallation therefore cannot explain the different flags, so the operator
+        # must have changed them.
         return ()
     command = (source.base or source).candidate.command_for_companions("saved-files")
     return (
@@ -331,10 +339,11 @@ def _is_among(path: str, others: Iterable[str], files: HostFiles) -> bool:
 
 
 def _without_saved_keys(source: Reading, member: LocalMember, *, needs_key: bool) -> tuple[str, ...]:
-    """Return a notice if the host's CA differs from the original cluster's, which locks out that cluster's clients.
+    """Return a notice if this host's CA differs from the original cluster's CA, because the original cluster's clients
+    would be locked out.
 
-    This is used for a source that has no readable control-plane files. The original CA is still known, because the API
-    server publishes it in etcd.
+    This check is for recovery sources without readable control-plane files. The API server publishes its CA in etcd, so
+    the original CA can be read from the etcd data instead.
     """
     if not member.authorities:
         return ()

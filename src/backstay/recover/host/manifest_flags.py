@@ -266,8 +266,8 @@ def _add_volume(pod: Any, container: Any, mount: Mapping[str, Any], volume: Mapp
 
 
 def _missing_static_pods(saved: Files, present: Files, host: HostFiles) -> dict[str, bytes]:
-    """Return the manifests of additional backed-up static pods that are missing on the host, such as kube-vip, and any
-    missing files that they mount.
+    """Return the files needed to restore additional static pods, such as kube-vip, that are in the backup but missing
+    on the host. These are the pods' manifests and any missing files that the pods mount.
     """
     running = {pod.name for _, pod in _pods(present)}
     directories = manifest_directories(present)

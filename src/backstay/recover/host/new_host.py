@@ -59,8 +59,8 @@ class HostFile:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InstallingPlan(HostPlan):
-    """A plan that installs `files` if the host is new or is missing encryption keys. Fetched data is kept in `staging`
-    until the recovery finishes.
+    """A recovery plan that also installs `files` on a host that is new or is missing encryption keys. Downloaded data
+    is kept in the `staging` directory until the recovery finishes.
     """
 
     staging: Path | None = None

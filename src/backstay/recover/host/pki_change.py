@@ -37,8 +37,8 @@ a new one cannot be signed.
 
 
 class PkiChange(NamedTuple):
-    """The new content of each file that changes. `left` lists the CAs that are not replaced because they have expired
-    or some of their files could not be migrated.
+    """A planned change to the PKI files. `files` contains the new content of each file that changes. `left` lists the
+    CAs that are not replaced, because they have expired or some of their files could not be migrated.
     """
 
     files: Files
@@ -58,7 +58,7 @@ class _Authority(NamedTuple):
 
 
 class _CannotFollow(Exception):
-    """Raised if a file that depends on the host's current CA cannot be migrated to the backed-up CA."""
+    """Raised if the host cannot switch to the backed-up CA because a file that depends on its current CA cannot be migrated."""
 
     def __init__(self, authority: _Authority) -> None:
         self.authority = authority
@@ -158,8 +158,8 @@ class _Signer:
         return self._saved_instead(path, valid_until=self._now + _LEAST_VALIDITY) or {path: signed}
 
     def _signed(self, content: bytes, saved: x509.Certificate | None) -> bytes:
-        """Return `content` with its CAs replaced by the backed-up CAs and its certificates reissued. `saved` is the
-        backed-up certificate for the same path.
+        """Rewrite a file's `content` to use the backed-up CAs: replace its CA certificates and reissue its other
+        certificates. `saved` is the certificate that the backup has at the same path.
         """
         signed_block = partial(self._signed_block, saved)
 
@@ -201,8 +201,9 @@ class _Signer:
         )
 
     def _saved_instead(self, path: str, *, valid_until: datetime) -> Files:
-        """Return the backed-up file and its private key if the certificate has the same purpose as the current one and
-        covers all of its names. Otherwise, return an empty mapping.
+        """Return the backed-up certificate file for `path` and its private key, if they can replace the current ones.
+        The backed-up certificate must have the same purpose as the current certificate and cover all of its names.
+        Otherwise, return an empty mapping.
         """
         saved = self._saved.get(path, b"")
         present = self._present[path]
@@ -259,8 +260,10 @@ def _decoded(data: bytes) -> bytes:
 
 
 def _common_names(certificate: x509.Certificate) -> list[x509.NameAttribute[str | bytes]]:
-    """Return the common names in a certificate's subject. Groups are not compared, because the restored roles are bound
-    to the backed-up groups.
+    """Return the common names in a certificate's subject.
+
+    The subject's groups are deliberately left out of the comparison, because the restored RBAC roles are bound to the
+    groups in the backed-up certificate.
     """
     return certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
 

@@ -25,7 +25,9 @@ class PkiAction(StrEnum):
     NONE = ""
     RESTORE = "restore"
     KEEP = "keep"
-    """Keep the host's keys. The backed-up keys are stored next to the journal, and `doctor` reminds the operator about them."""
+    """Keep the host's current keys. The keys from the backup are saved next to the recovery journal, and `doctor`
+    reminds the operator that they are there.
+    """
     KEEP_ROTATED = "keep-rotated"
     """Keep the host's keys because the cluster rotated them after the backup, so clients are not locked out."""
     ASK = "ask"
@@ -33,7 +35,7 @@ class PkiAction(StrEnum):
 
     @property
     def stores_keys(self) -> bool:
-        """Whether the backed-up CAs and keys are stored next to the journal."""
+        """Whether this action stores the CAs and keys from the backup next to the recovery journal."""
         return self in (PkiAction.RESTORE, PkiAction.KEEP)
 
 
@@ -58,11 +60,12 @@ class Owner:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostPlan:
-    """The fields that all recovery plans share. `cluster_name` is the name of this host's etcd member, and `aside` is
-    the directory that holds the manifests while the control plane is stopped.
+    """The fields that all recovery plans share.
 
-    `data_target` is the directory to which the new data is written. `exchanges` are the directory swaps that then move
-    the data to `data_directory`.
+    * `cluster_name` is the name of this host's etcd member.
+    * `aside` is the directory that holds the manifests while the control plane is stopped.
+    * `data_target` is the directory to which the new data is first written.
+    * `exchanges` are the directory swaps that then move the data to `data_directory`.
     """
 
     id: str

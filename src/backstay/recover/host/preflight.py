@@ -172,8 +172,8 @@ def _conflicting_programs(
 ) -> Iterator[Obstacle]:
     """Yield a problem for each other process that is using etcd's ports or database.
 
-    The check is skipped if the host has a duplicate manifest. An etcd started from a duplicate is not a problem,
-    because backstay moves the duplicate aside.
+    The check is skipped if the host has a duplicate static pod manifest. The other process could then be an etcd
+    started from the duplicate, which is harmless because backstay moves the duplicate aside.
     """
     if discovery.copies():
         return
@@ -186,8 +186,9 @@ def _conflicting_programs(
         and not etcd.has_own_network
     ]
     lock = host.lock_holder(etcd.data_dir / "member" / "snap" / "db") if etcd.data_dir is not None else None
-    # List the processes after the listeners. A listener that is etcd then appears in `own` or, if etcd has since
-    # crashed, is absent from `names`.
+    # List the processes after the listening sockets, so that etcd is not mistaken for another process that uses its
+    # port. If a socket belongs to etcd, its PID is then either in `own` or, if etcd has crashed in between, missing
+    # from `names`.
     members = [Members(host).of_component(component) for component in components if component.name == ETCD]
     processes = host.processes()
     own = {process.pid for process in processes for member in members if member.owns(process) is not False}

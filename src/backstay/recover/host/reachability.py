@@ -114,7 +114,9 @@ def handshake_obstacles(cluster: Sequence[PeerSettings], etcd: Installation, fil
 def refuse_unreachable(
     obstacles: Sequence[Obstacle], *, skip: bool, kind: type[errors.BackstayError] = errors.StartPrevented
 ) -> tuple[str, ...]:
-    """Raise `kind` if there are any `obstacles`. With `skip`, return them as warnings for the plan instead."""
+    """Raise an error of type `kind` if anything would prevent the members from restarting or reaching each other. If
+    `skip` is true, return these obstacles as warnings for the plan instead.
+    """
     if obstacles and not skip:
         remedies = "; ".join(dict.fromkeys(remedy for _, remedy in obstacles))
         raise kind(

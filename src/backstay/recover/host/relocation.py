@@ -80,7 +80,7 @@ class Relocation:
         return re.sub(rf"{_BEFORE_NAME}{re.escape(self.old_name)}(?![\w.-])", lambda found: found[1] + self.name, text)
 
     def subject(self, saved: x509.Name) -> x509.Name:
-        """Return the subject of a backed-up certificate with the node name replaced by this host's."""
+        """Return the X.509 subject of a backed-up certificate, with the original node name replaced by this host's name."""
         attributes = []
         for attribute in saved:
             value = attribute.value
@@ -222,6 +222,6 @@ def _adapted(content: bytes, relocation: Relocation) -> bytes:
         return content
     text = relocation.adapt(content.decode(errors="surrogateescape"))
     host = f"[{relocation.address}]" if ":" in relocation.address else relocation.address
-    # A kubeconfig may point to a different host that was also lost.
+    # A kubeconfig may point to the API server on another host that was lost too, so point it to this host.
     text = _API_SERVER.sub(lambda found: found[1] + host, text)
     return text.encode(errors="surrogateescape")

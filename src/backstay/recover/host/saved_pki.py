@@ -71,7 +71,7 @@ class ControlPlaneChange(NamedTuple):
 
 def change_on(host: Host, files: HostFiles, saved: SavedControlPlane, now: datetime) -> ControlPlaneChange:
     """Compute the changes that would restore the backed-up control-plane files on `host`. If the host already has the
-    backed-up keys, its flags are not changed either.
+    backed-up keys, nothing is changed, not even its components' flags.
     """
     present = present_files(files, saved.files)
     pki = change_to_saved(saved.files, present, now)
@@ -87,10 +87,11 @@ def change_on(host: Host, files: HostFiles, saved: SavedControlPlane, now: datet
 
 
 class SavedPki:
-    """Manages the backed-up control-plane files of the recovery whose journal is in the directory `beside_journal`.
-    Most recoveries do not store any.
+    """Manages the control-plane files that a recovery has taken from a backup. Most recoveries do not store any.
+    `beside_journal` is the directory that contains the recovery's journal.
 
-    While the static pods are stopped, `files` must be a view that includes their moved manifests.
+    Static pods are stopped by moving their manifests aside. While they are stopped, `files` must be a view of the host
+    that still includes those manifests.
     """
 
     def __init__(self, host: Host, beside_journal: Path, disk: Disk, files: HostFiles | None = None) -> None:
@@ -179,8 +180,8 @@ class SavedPki:
             make_directories(self._disk, self._rolled_back, journal_lines.MODE)
 
     def is_awaited(self, now: datetime) -> bool:
-        """Check whether the stored keys still need to be installed. They are no longer needed if the host's keys have
-        been changed since they were stored.
+        """Check whether the saved PKI keys still need to be installed on this host. They are no longer needed if the
+        host's own keys have changed since the saved keys were stored.
         """
         if file_status.is_dir(self._rolled_back) or file_status.exists(self._directory / "done"):
             return False
@@ -205,7 +206,9 @@ class SavedPki:
 
 
 def awaited_pki(host: Host, disk: Disk, now: datetime) -> SavedPki | None:
-    """Return the most recently stored backed-up keys on this host if they still need to be installed, otherwise None."""
+    """Return the keys that a recovery most recently extracted from a backup on this host, if they are still waiting to
+    be installed. Otherwise, return None.
+    """
     for directory in journal_directories(host):
         if file_status.is_dir(directory / "pki") and not file_status.is_dir(directory / "pki/rolled-back"):
             pki = SavedPki(host, directory, disk)
@@ -228,8 +231,8 @@ def _with_private_keys(files: HostFiles, changed: Files) -> Files:
 
 
 def present_files(files: HostFiles, saved: Files) -> dict[str, bytes]:
-    """Read the host's files at the `saved` paths and related files in the same directories, because a certificate or
-    manifest may have been renamed.
+    """Read the host's current versions of the backed-up files in `saved`. Related files in the same directories are
+    read too, because a certificate or manifest may have been renamed since the backup.
     """
     paths = set(saved)
     for directory in {posixpath.dirname(path) for path in saved if path.endswith(_ENDINGS)}:

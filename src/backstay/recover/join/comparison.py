@@ -1,7 +1,8 @@
-"""Compares a joining member's revision, key count and first keys with the cluster's before the member is promoted.
+"""Compares a joining member with the cluster before the member is promoted, using the revision, the key count and the
+first keys.
 
-If the leader's Raft log starts at entry 1, the leader sends only the log and no snapshot. Any data that was in its
-database before the log began would then be missing on the new member.
+A new member can end up with incomplete data. If the leader's Raft log starts at entry 1, the leader sends only the log
+and no snapshot. The new member then never receives data that was in the leader's database before the log began.
 
 Each function returns a description of a confirmed difference, or an empty string. The last step of a join compares all
 data.
@@ -19,14 +20,14 @@ from backstay.runtime.wait import poll
 
 _COMPARED_KEYS = 1000
 _LEARNER_SECONDS = 10.0
-"""The time to wait for a learner to accept client connections. After this timeout, it can be compared only once it has
-been promoted.
+"""How long to wait for a learner to accept client connections. If it does not accept them in time, its data cannot be
+compared with the cluster's until it has been promoted.
 """
 
 
 class _LearnerLeft(Exception):
-    """Raised if the learner becomes unreachable. Some startup scripts run etcd briefly as a test and then stop it,
-    after which the learner may not accept clients again until it is promoted.
+    """Raised if the learner becomes unreachable. This can happen because some startup scripts run etcd briefly as a
+    test and then stop it. The learner may then not accept clients again until it is promoted.
     """
 
 
@@ -38,7 +39,8 @@ def compare_learner(cluster: Membership, learner: ConnectionOptions) -> str:
         options = replace(learner, credentials=replace(learner.credentials.without_login(), token=_token(cluster)))
         wanted, status = cluster.ask(lambda: (_first_keys(cluster.client), cluster.client.maintenance.status()))
         if status.header.member_id != wanted.header.member_id:
-            # Retry if a different member responded, because its Raft index may be older than the keys that were read.
+            # Retry if the keys and the status came from different members, because the status may then have a Raft
+            # index that is older than the keys.
             continue
         try:
             with Client(options, clock=cluster.clock) as own:

@@ -19,8 +19,8 @@ from backstay.verdict.verdicts import Conflict, Members
 
 
 class JoinDecision(NamedTuple):
-    """The decision whether to join a cluster. `url` is the address to join. If it is None, the host recovers from its
-    own sources and `warning` is shown to the operator.
+    """The decision whether this host joins an existing cluster. `url` is the address of that cluster. If `url` is None,
+    the host instead recovers from the data available to it, and `warning` is shown to the operator.
     """
 
     url: str | None = None
@@ -28,16 +28,17 @@ class JoinDecision(NamedTuple):
 
 
 def decide_join(state: ClusterState, *, prints_steps: bool) -> JoinDecision:
-    """Decide whether this host should join the other members. It must be the first member in `state`. `prints_steps` is
-    true for distributions for which backstay only prints the commands.
+    """Decide whether this host should join the other members. This host must be listed first in `state`.
 
     Raises `MembersDisagree` if the members serve different data, and `StartPrevented` if the only problem is network
-    connectivity. With `prints_steps`, raises `ClusterHealthy` if a recovery would replace a cluster that is still
-    running.
+    connectivity.
+
+    Set `prints_steps` for Kubernetes distributions on which backstay only prints the recovery commands.
+    `ClusterHealthy` is then raised if those commands would replace a cluster that is still running.
     """
     own = state.members[0]
     serving, warning = serving_without(own, state.members), ""
-    # Ignore unresponsive members here, because the join reports them itself if they are a problem.
+    # Ignore unresponsive members here. If they prevent this host from joining, the join step reports them.
     match verdict := verdicts.if_missing_are_gone(decide(state)):
         case verdicts.Join(kept, joining) if joining:
             return JoinDecision(join_url_of(kept[0]))
@@ -50,12 +51,12 @@ def decide_join(state: ClusterState, *, prints_steps: bool) -> JoinDecision:
         case verdicts.Bootstrap() | verdicts.NeedsKey() | verdicts.NoSource() | verdicts.Join():
             pass  # The outcome depends on this host's recovery sources.
         case verdicts.Healthy() | verdicts.Refusing() | verdicts.Repair() | verdicts.Finish() | verdicts.Stranger():
-            pass  # Planning refuses the recovery unless this host has a better source.
+            pass  # The planner rejects the recovery later, unless this host has a better source to recover from.
         case _:
             assert_never(verdict)
     if prints_steps and serving and not own.serves:
-        # Printed commands bypass backstay's safety checks, so they must not replace a running cluster unless the
-        # operator specifies the source explicitly.
+        # The operator runs the printed commands manually, without backstay's safety checks. Therefore, do not print
+        # commands that would replace a running cluster unless the operator has specified the source explicitly.
         raise errors.ClusterHealthy(
             f"the cluster is still available on {names_of(serving)}, but this host has data that is missing from the cluster",
             next_step=advice(
@@ -81,8 +82,8 @@ def compare_members(hosts: str) -> str:
 def printed_join_warnings(state: ClusterState, url: str) -> list[str]:
     """Return data loss warnings to show with the printed commands for joining the cluster at `url`.
 
-    These are warnings instead of errors because, after a distribution's restore, every other host has to discard its
-    writes.
+    Discarding this host's writes is not treated as an error here. After a Kubernetes distribution's own restore
+    procedure has run on one host, every other host has to discard its writes.
     """
     own = state.members[0]
     if not members_to_confirm(state, [own], kept=serving_without(own, state.members)):

@@ -90,7 +90,9 @@ class JoinFacts(HostFacts):
     """The endpoints at which the other members responded."""
     new_files: FilesOfNewHost | None = None
     staged: FilesOfNewHost | None = None
-    """The files that the join installs: either `new_files` or an EncryptionConfiguration with additional keys."""
+    """The files to install when the host joins the cluster: either the files for a new host (`new_files`) or an
+    EncryptionConfiguration with additional keys.
+    """
     gone: tuple[str, ...] = ()
 
 
@@ -171,8 +173,8 @@ def gather_join(
 
 
 def refuse_healthy_member(facts: JoinFacts, cluster_name: str) -> None:
-    """Raise `ClusterHealthy` if this host's member is serving requests or has writes that the cluster is missing,
-    unless the user has confirmed by typing its name.
+    """Protect this host's member from being replaced by mistake. Raise `ClusterHealthy` if it is serving requests or
+    has writes that the rest of the cluster is missing. The user can override the check by typing the member's name.
     """
     if facts.why_healthy and cluster_name != facts.cluster_name:
         raise errors.ClusterHealthy(
@@ -228,8 +230,8 @@ def _refuse_stranger(options: JoinOptions, members: Sequence[Member], *, waits: 
 
 
 def _refuse_old_cluster(options: JoinOptions, members: Sequence[Member], host: Host, host_facts: HostFacts) -> None:
-    """Raise `HostBound` if the cluster to join is the old cluster and this host has voted for another host to bootstrap
-    a new one. The vote is still in effect, so this host must not rejoin the old cluster.
+    """Raise `HostBound` if this host tries to rejoin the old cluster while it is waiting for a new one. By going on
+    standby, the host voted for another host to bootstrap the new cluster, and that vote is still in effect.
     """
     founder = voter_of(host, host_facts.cluster_name, host_facts.data_directory).founder
     old = set(stored(host_facts.data_directory).ids.values())
@@ -282,7 +284,8 @@ def _leave_command(member: Member) -> Command:
 def _refuse_halving(replaced: Member | None, others: Sequence[Member]) -> None:
     """Raise `JoinRefused` if the cluster has only two voting members and one of them is this host's old member.
 
-    A join stops the old member first, after which the remaining member would have no quorum and could not remove it.
+    Joining starts by stopping the old member. The remaining member would then have no quorum, so it could not remove
+    the old member from the cluster.
     """
     if (
         replaced is not None
@@ -344,8 +347,8 @@ def _refuse_at_risk(
 def _why_guarded(
     facts: HostFacts, others: Sequence[EndpointHealth], members: Sequence[Member], clock: Clock, *, has_voted: bool
 ) -> str:
-    """Return the reason why the user must confirm replacing this host's member by name, or an empty string if no
-    confirmation is needed. `others` are the members of the cluster being joined.
+    """Return the reason why replacing this host's member needs confirmation, for which the user must type the member's
+    name. Return an empty string if no confirmation is needed. `others` are the members of the cluster being joined.
     """
     etcd = facts.etcd
     own = replace(ask_own_member(etcd, files_of_member(etcd), clock), has_voted=has_voted)

@@ -82,8 +82,8 @@ class LocalSource:
 
     @property
     def files(self) -> MemberFiles | None:
-        """The files of the member whose WAL is read, or None for a standalone snapshot. Uncommitted WAL entries are
-        used too, because there is no quorum to confirm them.
+        """The files of the member whose WAL is read, or None for a standalone snapshot. The WAL's uncommitted entries
+        are included, because without a quorum there is no way to confirm them.
         """
         is_directory = self.log is not None or file_status.is_dir(self.path / "member")
         return self.rolled_with or (MemberFiles.of(self.path, self.log) if is_directory else None)
@@ -110,8 +110,8 @@ class LocalSource:
 
 
 def unpacking_for(given: Unpacking | None, *, adopts_log: bool) -> Unpacking | None:
-    """Return the options for opening a source, including uncommitted WAL entries if `adopts_log` is true. See
-    `LocalSource.files` for the reason.
+    """Return the options for opening a source. If `adopts_log` is true, the options also apply the uncommitted entries
+    in the source's WAL; `LocalSource.files` explains why.
     """
     return replace(given or Unpacking(), adopt_log=True) if adopts_log else given
 
@@ -138,56 +138,66 @@ class Candidate:
     revision: int | None = None
     keys: int | None = None
     problem: str = ""
-    """The reason this source is excluded, if that is known without reading it."""
+    """The reason why this source cannot be used for the recovery. It is set only if that is known without reading the source."""
     files: MemberFiles | None = None
     """The member's files, set only if the source is a data directory."""
     backup: Candidate | None = None
-    """The backup that this candidate is built from. Set only if the candidate is a point in time within a change
-    archive or a backup's revision history. Only that backup, not the candidate itself, can be rolled forward.
+    """The backup that this recovery source is built from. Set only if the source is a point in time within a change
+    archive or a backup's revision history. A WAL can be replayed only onto that backup, not onto the point in time.
     """
     successor: Candidate | None = None
     """The next backup in the same series."""
     remembered: LastBackup | None = None
-    """The local record of this backup, set if this host took the backup from its own etcd and still has its fingerprint."""
+    """This host's local record of the backup. It is set if this host took the backup from its own etcd and still has
+    its fingerprint (the revisions and hashes of its data).
+    """
     is_held: bool = False
     """Whether the backup has a retention hold because etcd appears to have lost data after it was taken (a history break)."""
     is_suspected: bool = False
     """Whether the retention hold is based only on a drop in the number of keys."""
     is_before_gap: bool = False
-    """Whether later backups were taken without being compared with this backup."""
+    """Whether later backups were taken without being compared with this one, so that a data loss in between could have
+    gone unnoticed.
+    """
     is_released: bool = False
     """Whether an operator has acknowledged a data loss (history break) that occurred after this backup."""
     is_before_deletion: bool = False
     is_set_aside: bool = False
     """Whether this directory was moved aside by a recovery or a join."""
     is_last_resort: bool = False
-    """Whether this source is considered only when no other source is usable. This applies if the source was abandoned
-    or imported, has a different cluster name or belongs to a spare host's series of backups.
+    """Whether this source is a last resort, to be considered only if no other source is usable. This applies to a
+    source that was abandoned or imported, has a different cluster name, or was backed up by a spare host rather than by
+    production.
     """
     history: Callable[[], Source] | None = None
-    """A function that opens a change archive with its full revision history, which the fetched file does not contain."""
+    """For a candidate in a change archive, a function that opens the archive with its full revision history. The file
+    that is fetched for the restore does not contain that history.
+    """
     at_revision: Callable[[int], Candidate] | None = None
     """A function that returns the candidate for an earlier revision. Set only for sources in a repository."""
     open_unread: Callable[[Fingerprint], UnreadBackup | None] | None = None
-    """A function that takes the backup's fingerprint and reads the remaining metadata needed for planning. Set for a
-    backup in a repository and for the change archive that follows it.
+    """A function that reads the rest of the metadata needed to plan a recovery, given the backup's fingerprint (a
+    summary of its data). It is set if the source is a backup in a repository or the change archive that follows such a
+    backup.
     """
     is_served: bool = False
     """Whether an etcd running on this data directory was seen responding to requests."""
     keeps_database: bool = False
-    """Whether the database remains a candidate even if its WAL or a backup contradicts it. This lets the operator
-    choose between members that serve different data.
+    """Whether the member's database can still be chosen as the recovery source if the member's WAL or a backup
+    contradicts it. This lets the operator choose between members that serve different data.
     """
     companions: Callable[[], Sequence[CompanionFile]] = tuple
     """A function that reads the certificates and configuration files stored with the backup."""
     may_have_deletion: bool = False
-    """Whether this is an extra backup that may contain the data from before a mass deletion. Set only while the
-    operator has not acknowledged the deletion.
+    """Whether this is an extra (unscheduled) backup that may contain the data from before a mass deletion. It is false
+    once the operator has acknowledged the deletion.
     """
     is_incomplete: bool = False
-    """Whether the host that took the backup found that a control-plane file is missing from it."""
+    """Whether a control-plane file is missing from the backup, according to the host that took the backup."""
     extra_backup_warning: Callable[[], str] = str
-    """A function that returns a warning if this is an extra backup, which may contain the effects of an incident."""
+    """A function that returns a warning if this is an extra backup. Such a backup is taken outside the schedule after
+    an incident, so it may contain the incident's effects.
+    """
     deletion_notices: Callable[[], Iterable[str]] = tuple
     """A function that returns notices about the namespaces and CustomResourceDefinitions that were deleted before this
     restore point.
@@ -233,7 +243,7 @@ class Candidate:
 
     @property
     def shared_name(self) -> str:
-        """The name that identifies this source across hosts, or "" for a data directory."""
+        """A name for this source that is the same on every host, or "" for a data directory."""
         return f"{self.kind.value} {self.id}" if self.id and self.files is None and not self.is_before_deletion else ""
 
     @property

@@ -1,8 +1,8 @@
-"""Selects the source for a recovery and determines what would be lost and which alternatives exist, for display in the
-plan.
+"""Selects the data from which to recover a cluster. For the recovery plan, it also determines what would be lost and
+which other sources could be used.
 
-`find_best` selects the source that contains the data of all the others, or asks the operator if there is none. `choose`
-uses exactly the source that it is given.
+`find_best` selects the source that contains the data of all the others, and asks the operator if no source does.
+`choose` uses exactly the source that it is given.
 """
 
 from collections.abc import Callable, Collection, Iterator, Sequence
@@ -51,10 +51,10 @@ IF_NEVER_USED = (
     "If you are sure that the cluster is new and has never stored a key, rename `member/` in each corrupt data "
     "directory and restart etcd"
 )
-"""The sentence that is appended when backstay advises the operator to supply a backup. It covers the case in which a
-power failure interrupted etcd's first start, so that no backup exists.
+"""Additional advice for an operator who is asked to supply a backup. If a power failure interrupted etcd's very first
+start, the files are corrupt but there is no backup to supply.
 
-backstay cannot tell from corrupt files whether the cluster had data, so the operator must decide.
+backstay cannot tell from corrupt files whether the cluster ever had data, so the operator must decide.
 """
 
 Ask = Callable[[Sequence[str]], int | None]
@@ -67,8 +67,8 @@ CommandFor = Callable[[SourceOptions], Command]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OtherHostSources:
-    """The sources that `recover --hosts` found on the other hosts. `contained` lists the sources whose data is already
-    contained in this host's WAL, identified by `Candidate.shared_name`.
+    """The recovery sources that `recover --hosts` found on the other hosts. `contained` lists those whose data is
+    already in this host's WAL, using the name that all hosts share for a source (`Candidate.shared_name`).
     """
 
     contained: tuple[str, ...] = ()
@@ -85,9 +85,10 @@ NO_OTHER_HOSTS = OtherHostSources()
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SourceChoice:
-    """The selected recovery source, which has been verified unless `unread` is set.
+    """The source that was selected for a recovery. It has been verified, unless it is a backup that still has to be
+    fetched (`unread`).
 
-    The first of `rows` describes this source. `is_named` is true if the user specified it explicitly.
+    The first entry in `rows` describes this source. `is_named` is true if the user specified the source explicitly.
     """
 
     name: str
@@ -98,7 +99,7 @@ class SourceChoice:
     last_entry: EntryId
     """The source's last Raft entry, if the source includes a WAL."""
     why_incomplete: str
-    """The reason the source may be missing writes that the local member acknowledged, or "" if it is complete."""
+    """The reason why the source may be missing writes that the local member acknowledged, or "" if the source is complete."""
     rows: tuple[SourceRow, ...]
     is_named: bool
     notices: tuple[str, ...] = ()
@@ -115,16 +116,18 @@ class SourceChoice:
     continued: tuple[str, ...] = ()
     given_up: tuple[str, ...] = ()
     counted_keys: int | None = None
-    """The key count to store in the `RecoveryRecord`, along with `continued` and `given_up`."""
+    """The number of restored keys that count towards `max_key_loss`. Like the `continued` and `given_up` fields, it is
+    stored in the `RecoveryRecord`.
+    """
     highest_revision: int = 0
     """The highest revision among the backups that this host has taken and, with `recover --hosts`, the revisions
     reported by the other hosts.
     """
     rolled_file: Path | None = None
-    """The file produced by rolling forward, which exists only while the reader is open."""
+    """The database file produced by replaying the WAL onto a backup. It exists only while the reader is open."""
     companions: Callable[[], Sequence[CompanionFile]] = tuple
     unread: UnreadBackup | None = None
-    """The backup that still has to be fetched. Set only if `local` does not exist yet."""
+    """The selected backup, if it still has to be fetched. It is set only while the local source (`local`) does not exist yet."""
     recoveries: tuple[RecoveryRecord, ...] = ()
     needs_key: bool = False
     """Whether a source that may have more data was skipped because it requires a private key."""
@@ -138,7 +141,9 @@ class SourceChoice:
     foreign_leased_keys: tuple[str, ...] = ()
     """The leased keys that belong to other applications in a Kubernetes cluster's etcd."""
     saved_at: datetime | None = None
-    """The timestamp of the source. For an earlier revision with no known time, this is the timestamp of its base source."""
+    """The timestamp of the source. If an earlier revision of a source was selected and its time is unknown, this is the
+    timestamp of the source as a whole.
+    """
 
 
 def command_on_this_host(options: SourceOptions) -> Command:
@@ -172,16 +177,16 @@ def find_best(
         case verdicts.NeedsKey(locked=locked):
             raise _missing_key(comparison, sources[locked], candidates, command_for)
         case verdicts.Bootstrap() | verdicts.Choose() | verdicts.NoSource() | verdicts.Healthy() | verdicts.Refusing():
-            pass  # No source is better than the data that the member is serving.
+            pass  # None of the recovery sources is better than the data that the member is already serving.
         case verdicts.Start() | verdicts.Join() | verdicts.Reconnect() | verdicts.Stranger():
             pass  # These results occur only when there are other members.
         case verdicts.Finish() | verdicts.Repair():
-            pass  # These conditions were already detected by the host's own checks.
+            pass  # This host's own checks have already detected an unfinished recovery or a fault that needs a repair.
         case _:
             assert_never(verdict)
     if served is None:
         raise _nothing_found(comparison)
-    return served  # Planning will refuse to recover from a directory that is being served.
+    return served  # The planning step will refuse to recover from this directory, because a running etcd is using it.
 
 
 def choose(
@@ -192,9 +197,11 @@ def choose(
     elsewhere: OtherHostSources,
     command_for: CommandFor,
 ) -> SourceChoice:
-    """Verify `reading` and return it as the selected source. Verification errors are propagated.
+    """Verify the opened recovery source `reading` and return it as the selected source. Verification errors are
+    propagated.
 
-    The order of the steps matters because each one sees the sources that earlier steps added to `comparison`.
+    Do not reorder the steps in this function. They add further sources to `comparison`, and each step depends on the
+    sources added before it.
     """
     reader, own = comparison.reader, comparison.member.files
     facts = reader.verify(reading).facts
@@ -203,7 +210,7 @@ def choose(
     assert facts is not None and state.keys is not None
     usual = [one for one in reader.candidates if not one.is_last_resort]
 
-    # Determine what data the result is missing and which backups it allows to expire.
+    # Determine which data is missing from the chosen source, and which backups may expire once it has been restored.
     comparison.add(_worth_reading(comparison, reading, usual))
     others = [other for other in comparison.not_contained_in(reading.state) if other is not reading.candidate]
     lacks = _lacks(comparison, reading, others, elsewhere)
@@ -257,10 +264,10 @@ def choose(
 
 
 def _worth_reading(comparison: SourceComparison, chosen: Reading, usual: Sequence[Candidate]) -> list[Candidate]:
-    """Return the sources to compare `chosen` with.
+    """Return the recovery sources to compare with the selected source, `chosen`.
 
-    Reading every other source is worthwhile only if a member's WAL is available, because the data loss cannot be
-    determined without it.
+    The amount of lost data can be determined only from a member's WAL. If no WAL is available, it is not worth reading
+    all of the other sources.
     """
     if chosen.local.files is not None:
         return list(usual)
@@ -275,7 +282,8 @@ def _lacks(
     comparison: SourceComparison, chosen: Reading, others: Sequence[Candidate], elsewhere: OtherHostSources
 ) -> list[str]:
     """Return a message for each source that has, or may have, data missing from `chosen`."""
-    # Another host may have established that this WAL already contains those sources.
+    # If the chosen source uses this member's WAL, skip the sources whose data another host has already found to be in
+    # that WAL.
     if chosen.local.reads_log_of(comparison.member.files):
         others = [other for other in others if other.shared_name not in elsewhere.contained]
     if not comparison.is_fresh(chosen.candidate):
@@ -289,7 +297,9 @@ def _lacks(
 def _given_up(
     comparison: SourceComparison, chosen: Reading, others: Sequence[Candidate], *, is_named: bool
 ) -> list[Candidate]:
-    """Return the backups in `others` that may expire after this recovery even though `chosen` does not contain their data."""
+    """Return the backups in `others` whose data this recovery abandons. They may expire afterwards, even though the
+    chosen source does not contain their data.
+    """
     takes_own_data = chosen.local.reads_log_of(comparison.member.files)
     given_up = []
     for other in others:
@@ -297,9 +307,11 @@ def _given_up(
             continue
         if other not in comparison.states:  # The backup could not be read.
             if not is_named:
-                continue  # Unread data is abandoned only if the operator explicitly selected the source.
+                continue  # Let an unreadable backup expire only if the operator explicitly chose the recovery source.
             if other.is_suspected and takes_own_data:
-                continue  # Recovering the newest data does not confirm that a deletion was intentional.
+                # This backup is on hold because many keys were deleted after it. Keep it, because recovering the
+                # newest data does not confirm that the deletion was intentional.
+                continue
         given_up.append(other)
     return given_up
 
@@ -318,8 +330,9 @@ def _leaves_log_out(chosen: Reading, own: MemberFiles) -> bool:
 
 
 def _against_newest_backup(comparison: SourceComparison, chosen: Reading) -> tuple[str, int | None]:
-    """Return the name of the newest backup that was compared and the number of its keys that are missing from `chosen`.
-    Events and leased keys are not counted.
+    """Compare the selected recovery source (`chosen`) with the newest backup that took part in the comparison. Return
+    that backup's name and the number of its keys that are missing from the source. Events and keys with leases are not
+    counted.
     """
     for backup in comparison.reader.candidates:
         if comparison.is_fresh(backup) and not comparison.is_fresh(chosen.candidate):
@@ -339,8 +352,8 @@ def _under_its_name(facts: SourceFacts, chosen: Reading) -> SourceFacts:
 
 
 def _why_not_newest(chosen: Reading, lacks: Sequence[str]) -> str:
-    """Return the reason why `chosen` may not be the newest data. Returns "" for a backup without a WAL, which is not
-    presented as the newest data.
+    """Return the reason why the chosen source may not have the newest data. Return "" for a backup without a WAL,
+    because backstay does not claim that such a source is the newest.
     """
     if chosen.local.files is None:
         return ""
@@ -391,11 +404,14 @@ def choice_of(local: LocalSource, store: OpenedStore, facts: SourceFacts, why_in
 
 
 def why_not_all(local: LocalSource, why_incomplete: str, own: MemberFiles | None) -> str:
-    """Return the reason why `local` may be missing writes made by the member whose files are `own`. The
-    `why_incomplete` argument covers only the WAL inside `local`.
+    """Return the reason why the recovery source `local` may be missing some of a member's writes. `own` refers to that
+    member's files.
+
+    `why_incomplete` is the reason found so far. It considers only the WAL in the source, which may not be the member's
+    current WAL.
     """
     if local.files is not None and not local.reads_log_of(own):
-        # In this case the data directory is temporary, so report the WAL's path.
+        # If only a WAL was recovered, the data directory is a temporary one, so report the WAL's path instead.
         is_log_alone = local.fetched is not None and local.rolled_with is None
         moved = local.files.log if is_log_alone else local.files.directory
         return f"{moved} was moved aside or copied, so it does not contain any writes that etcd may have accepted afterwards"
@@ -473,8 +489,8 @@ def _short_problem(comparison: SourceComparison, candidate: Candidate) -> str:
 
 
 def _describe_lacks(comparison: SourceComparison, others: Sequence[Candidate], chosen: KnownState) -> list[str]:
-    """Describe the data that each of `others` has and `chosen` is missing. Sources with the same description, such as
-    replicas of one backup, share a single message.
+    """Describe, for each of the other recovery sources, the data that it has but the selected source does not. Sources
+    with the same description, such as replicas of one backup, share a single message.
     """
     names: dict[str, list[str]] = {}
     for other in others:
@@ -524,8 +540,9 @@ def _doubts(comparison: SourceComparison, reading: Reading, title: str) -> Itera
 
 
 def _fates(comparison: SourceComparison, chosen: Candidate, released: Collection[Candidate]) -> Iterator[str]:
-    """Yield a notice for each backup that is being kept until the operator reviews it, stating whether it will expire
-    after the recovery. A recovery releases only the backups that its plan has listed or compared.
+    """Yield a notice for each backup that is being kept until the operator reviews it. The notice states whether the
+    backup will expire after the recovery. A recovery allows a backup to expire only if the recovery plan has listed or
+    compared that backup.
     """
     for backup in (one for one in comparison.reader.candidates if one is not chosen):
         is_released = backup in released or backup.is_before_proven_break
@@ -566,8 +583,9 @@ def _why_foreign(member: LocalMember, reading: Reading) -> str:
 def _preview(
     comparison: SourceComparison, own: MemberFiles, reading: Reading, row: SourceRow, command_for: CommandFor
 ) -> tuple[SourceRow, str]:
-    """Preview rolling the backup forward with the local member's WAL. Returns `row` updated with the data loss that the
-    WAL reveals, and a notice about rolling forward.
+    """Preview what replaying the local member's WAL on top of the backup would recover.
+
+    Return the source's table row, updated with the data loss that the WAL reveals, and a notice about the replay.
     """
     reader, backup = comparison.reader, reading.candidate.backup or reading.candidate
     if backup.files is not None:
@@ -603,8 +621,8 @@ def _preview(
 
 
 def _rows(comparison: SourceComparison, chosen: Reading) -> list[SourceRow]:
-    """Build the table rows for the sources. If `chosen` is the local member's latest data, the other rows show how much
-    recovering from them would lose.
+    """Build the rows for the table of recovery sources. If the chosen source is the local member's latest data, the row
+    for each other source shows how much data would be lost by using that source instead.
     """
     head = chosen.state.fingerprint
     is_last = not why_not_all(chosen.local, chosen.why_incomplete, comparison.member.files)

@@ -1,8 +1,10 @@
 """Compares the candidate sources of a recovery with each other, using the rule in `history.heads`.
 
-A source is excluded if it is corrupt, empty, from another cluster or was abandoned by an earlier recovery. An
-unreadable source is treated as unknown, never as absent. If this host has stored a backup's fingerprint, the backup is
-fetched only if it may be selected.
+A source is excluded if it is corrupt, is empty, belongs to another cluster or was abandoned by an earlier recovery. An
+unreadable source is treated as unknown, never as absent.
+
+This host may have stored a summary (fingerprint) of a backup. The summary is enough for the comparison, so that backup
+is fetched only if it may be selected.
 """
 
 import logging
@@ -32,10 +34,11 @@ _log = logging.getLogger(__name__)
 
 
 class SourceComparison:
-    """A comparison of the candidates in `reader`, covering those loaded so far with `add`.
+    """A comparison of the possible recovery sources in `reader`. It covers the sources that have been loaded with `add`
+    so far.
 
-    `defers` means that the caller can restore an `UnreadBackup` and will create a new plan if that backup turns out to
-    be corrupt.
+    Set `defers` to allow a backup to stay unread until it is restored (see `UnreadBackup`). The caller must then create
+    a new plan if that backup turns out to be corrupt.
     """
 
     def __init__(
@@ -62,14 +65,14 @@ class SourceComparison:
         """The sources that may contain the cluster's data but cannot be read, with their errors."""
 
     def add(self, candidates: Iterable[Candidate]) -> None:
-        """Load `candidates` into the comparison. An older backup that is linked to a successor is loaded only if the
-        successor is excluded or unreadable.
+        """Load `candidates` into the comparison. If a backup has a successor, the successor is used instead, and the
+        older backup is loaded only if the successor is excluded or unreadable.
         """
-        self.left_out = {
-            one: why for one, why in self.left_out.items() if why is not _REPLACED
-        }  # Reconsider sources that were excluded as replaced, because the data that replaced them may be corrupt.
-        # Read other data directories last, because the sources read before them may show that a recovery has replaced
-        # them.
+        # Some sources were excluded because a recovery had replaced their data. Consider them again, because the
+        # replacement may be corrupt.
+        self.left_out = {one: why for one, why in self.left_out.items() if why is not _REPLACED}
+        # Read the data directories that are not the member's own last. The other sources may show that a recovery has
+        # already replaced the data in those directories.
         ordered = sorted(candidates, key=lambda one: (not self.is_own(one), one.files is not None, one.depth))
         for candidate in chain(ordered, self.reader.alternatives):
             if self._is_needed(candidate):
@@ -80,8 +83,8 @@ class SourceComparison:
                 self.left_out[candidate] = reason
 
     def heads(self, candidates: Sequence[Candidate], *, skip_locked: bool = False) -> list[Candidate]:
-        """Return the sources that are not superseded by any other source. Each one is verified, unless it requires a
-        private key or its data will be read later.
+        """Return the recovery sources that no other source supersedes. Each of them is verified first, except for
+        sources that require a private key and sources whose data will be read later.
         """
         while True:
             known = len(self.states), len(self.unreadable)
@@ -109,7 +112,9 @@ class SourceComparison:
                 return heads
 
     def add_last_states(self, candidates: Sequence[Candidate]) -> None:
-        """Add the restore point just before an unacknowledged mass deletion, even if the operator has specified a source."""
+        """If there is a mass deletion that nobody has acknowledged, add the restore point just before it to the
+        comparison. This is done even if the operator has specified a source.
+        """
         for candidate in (one for one in candidates if one.may_have_deletion):
             if any(one.is_before_deletion for one in self.states):
                 return
@@ -138,8 +143,8 @@ class SourceComparison:
         ]
 
     def continued_by(self, chosen: KnownState) -> list[Candidate]:
-        """Return the compared backups whose data is contained in `chosen`. A recovery may release these backups, which
-        allows them to expire.
+        """Return the backups in this comparison whose data is also in `chosen`, the data to recover from. A recovery
+        may allow these backups to expire.
         """
 
         def has_keys_of(backup: Candidate) -> bool:
@@ -153,11 +158,10 @@ class SourceComparison:
         return list(filter(has_keys_of, backups))
 
     def repair_values(self) -> None:
-        """Try to rebuild each data directory that has a different value from a backup at the same revision of the same
-        history.
+        """Try to rebuild the data directories that contain corrupt values.
 
-        Such a difference indicates corruption. The backup is trusted because it has checksums, whereas etcd's database
-        does not.
+        A value is corrupt if a backup of the same history has a different value for the same key and revision. The
+        backup is trusted because it has checksums, whereas etcd's database does not.
         """
         backups = [state.fingerprint for candidate, state in self.states.items() if candidate.files is None]
         for candidate, state in list(self.states.items()):
@@ -165,8 +169,11 @@ class SourceComparison:
                 self.states[candidate] = self.reader.rebuild(candidate).state
 
     def settled_revisions(self, state: KnownState) -> tuple[int, int]:
-        """Return the first and last revision of the part of `state`'s history that needs no further checks. Within this
-        range, the backups have been compared with each other and no mass deletion is waiting to be acknowledged.
+        """Return the range of revisions in `state` that does not need to be searched for mass deletions, as (first,
+        last).
+
+        The backups in this range have already been compared with each other, and no mass deletion in it is waiting to
+        be acknowledged.
         """
         backups, held = self._backups_in(state)
         first = min((other.compared_since for other in backups if other.compared_since), default=0)
@@ -183,7 +190,8 @@ class SourceComparison:
             return False
         if candidate not in self._fresh:
             answer = caught(lambda: is_fresh(self.reader.read(candidate).store))
-            if isinstance(answer, BackstayError):  # Without a private key, only the backup's fingerprint is available.
+            # The backup cannot be read without a private key, so use its fingerprint (revisions and hashes) instead.
+            if isinstance(answer, BackstayError):
                 own = (one for one in self.states if self.is_own(one) and one is not candidate and self.is_fresh(one))
                 answer = any(self.states[one].replaces(state, self.max_key_loss) for one in own)
             self._fresh[candidate] = answer
@@ -194,7 +202,9 @@ class SourceComparison:
         return candidate in self.states and (self.states[candidate].fingerprint.is_empty or self.is_fresh(candidate))
 
     def has_new_cluster(self, saved: KnownState) -> bool:
-        """Check whether the local member contains an unused cluster whose history does not continue from `saved`."""
+        """Check whether the local member holds an empty or freshly installed cluster, rather than a continuation of the
+        backed-up state `saved`.
+        """
         own = [one for one in self.reader.candidates if self.is_own(one)]
         self.add(own)
         return any(self.is_unused(one) and not self.states[one].relation_to(saved).contains for one in own)
@@ -204,7 +214,9 @@ class SourceComparison:
         return isinstance(self.unreadable.get(candidate), LOCKED)
 
     def problem_of(self, candidate: Candidate) -> str:
-        """Return the reason why `candidate` cannot be selected, or "" if it can be selected or was not needed."""
+        """Return the reason why `candidate` cannot be selected as the recovery source. Return "" if it has no known
+        problem, which includes a candidate that did not need to be read.
+        """
         unreadable = NEEDS_KEY if self.is_locked(candidate) else str(self.unreadable.get(candidate, ""))
         return self.left_out.get(candidate) or unreadable or candidate.problem or self._why_given_up(candidate)
 
@@ -225,7 +237,8 @@ class SourceComparison:
         self.states[candidate] = state
         known = {recovery.record.member for recovery in self._recoveries}
         records = [record for record in state.fingerprint.recoveries if record.member not in known]
-        # A recovery of a different etcd cluster does not supersede this cluster's data.
+        # Ignore recoveries recorded in another etcd cluster's data, because they do not make this cluster's data
+        # obsolete.
         if records and not self._why_foreign(candidate):
             self._recoveries += [EarlierRecovery(record=record) for record in records]
         if state.fingerprint.is_empty:
@@ -236,8 +249,8 @@ class SourceComparison:
             self._verify(candidate)
 
     def _state_of(self, candidate: Candidate) -> KnownState:
-        """Return the state of `candidate`. If planning does not need the key-value records, a change archive's state is
-        derived from its base backup.
+        """Return a summary of the data in `candidate`. If planning does not need the key-value records, a change
+        archive may be left unread and summarised from the backup on which it is based.
         """
         own = self.member.files
         may_stay_unread = self._defers and candidate.kind is Kind.ARCHIVE
@@ -251,8 +264,8 @@ class SourceComparison:
             self.unreadable[candidate] = verified
 
     def _preference(self, candidate: Candidate) -> tuple[bool, ...]:
-        """Return the sort key that breaks ties between sources with equal data. The local member's files are preferred
-        because only they can show that nothing was written later.
+        """Return the sort key that breaks ties between sources with equal data. The local member's files are preferred,
+        because no other source can show whether etcd accepted further writes afterwards.
         """
         return candidate in self.unreadable, not self.is_own(candidate), candidate.files is not None
 
@@ -276,8 +289,9 @@ class SourceComparison:
         return max(saw, key=lambda recovery: recovery.record.raised_to, default=None)
 
     def _has_result_of(self, recovery: EarlierRecovery) -> bool:
-        """Check whether a usable source contains the result of `recovery`. Partially salvaged data is ignored because
-        older sources may contain what it is missing.
+        """Check whether a usable source contains the data that an earlier recovery produced.
+
+        Partially salvaged data does not count, because older sources may still contain the parts that it is missing.
         """
         usable = (
             known.fingerprint
@@ -289,8 +303,10 @@ class SourceComparison:
         )
 
     def _add_state_of_recovery(self, candidate: Candidate) -> None:
-        """Add `candidate` at the revision to which an earlier recovery restored it, if the recovered data has since
-        been lost. That recovery discarded only the later revisions, so this revision is still a valid source.
+        """Offer a source again if an earlier recovery restored it and the recovered data has since been lost.
+
+        The source (`candidate`) is added at the revision that the recovery restored. That revision is still valid,
+        because the recovery discarded only the later ones.
         """
         recovery = self._last_recovery_after(candidate, candidate.revision)
         if recovery is None or self._has_result_of(recovery) or candidate in self._rewound:
@@ -302,10 +318,10 @@ class SourceComparison:
             self._add(chosen)
 
     def _why_foreign(self, candidate: Candidate) -> str:
-        """Return the reason why `candidate` appears to belong to another cluster, or "".
+        """Return the reason why `candidate` appears to belong to another cluster, or "" if it does not.
 
-        Mismatched addresses exclude a source only if its origin is not recorded and its data is unrelated to this
-        cluster's.
+        Mismatched addresses are not enough to exclude a source. It is still accepted if its origin is recorded, or if
+        its data shares a history with this cluster's data.
         """
         reading = self.reader.known(candidate)
         if self.has_origin(candidate) or not isinstance(reading, Reading) or candidate in self.left_out:
@@ -325,13 +341,17 @@ class SourceComparison:
         return self.is_own(candidate) or candidate.remembered is not None or bool(whole and self.has_origin(whole))
 
     def _backups_in(self, state: KnownState) -> tuple[list[KnownState], list[KnownState]]:
-        """Return the backups whose data is contained in `state`, and the subset that has retention holds."""
+        """Return two lists: the backups whose data is contained in `state`, and those among them that are under a
+        retention hold.
+        """
         backups = [other for other in self.states.values() if other.is_backup and state.relation_to(other).contains]
         return backups, [other for other in backups if other.is_before_loss and other is not state]
 
     def _add_state_before_deletion(self, candidate: Candidate) -> None:
-        """Add the revision just before a mass deletion in `candidate` as another source. A deletion between two backups
-        is considered only if it triggered a retention hold.
+        """If the history of `candidate` contains a mass deletion, add the revision just before the deletion as another
+        recovery source.
+
+        A deletion that happened between two backups is considered only if it caused a backup to be put on hold.
         """
         state = self.states[candidate]
         if candidate.is_before_deletion or self.left_out.get(candidate, EMPTY) is not EMPTY:
@@ -362,7 +382,8 @@ def _has_seen(recovery: EarlierRecovery, candidate: Candidate, revision: int | N
     """Check whether `candidate` existed when the operator confirmed `recovery`."""
     if candidate.is_set_aside or (not recovery.is_recorded and revision is not None):
         return (revision or 0) < recovery.record.raised_to
-    # A recovery supersedes such a backup only if it read the backup or listed it in the plan.
+    # This backup precedes a suspected data loss, or later backups were never compared with it. A recovery supersedes it
+    # only if the recovery read it or listed it in the plan.
     if candidate.is_suspected or candidate.is_before_gap:
         return candidate.id in (*recovery.record.continued, *recovery.record.given_up)
     return recovery.record.covers(candidate.id)

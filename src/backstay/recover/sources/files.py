@@ -30,8 +30,8 @@ from backstay.verdict.source_options import SourceOptions
 
 _READ_FILES = 16
 _READ_BYTES = 128 << 20
-"""The number of bytes of unencrypted backups that are compared in each directory. Beyond this limit, an older backup is
-read only if it is on hold or its revision history may differ.
+"""The maximum number of bytes of unencrypted backups to read for comparison in each directory. Once the limit is
+reached, an older backup is read only if it has a retention hold or may belong to a different revision history.
 """
 _OLDER_FILES = 200
 
@@ -39,8 +39,8 @@ _OLDER_FILES = 200
 def find_files(
     host: Host, named: Iterable[Path], data_directory: Path | None, silent: Sequence[Mount], etcd: Installation | None
 ) -> Iterator[Candidate]:
-    """Yield the snapshots of `etcd` found in the default directories and in `named`. `silent` lists the mounts whose
-    file server is not responding.
+    """Yield the snapshots of `etcd` that are in the default backup directories or in the additional directories
+    `named`. `silent` lists the mounts whose file server is not responding.
     """
     named = tuple(named)
     for directory in dict.fromkeys([*named, *map(host.path, backup_files.USUAL_DIRECTORIES)]):
@@ -92,8 +92,8 @@ def find_plain_copies(store: BlobStore, location: str, cluster: str, unpacking: 
 
 
 def _open_questions(directory: Path) -> tuple[set[str], list[str]]:
-    """Return two collections of file names from `directory`: the backups that are on hold because data loss is
-    suspected, and the backups that were never compared with a later one.
+    """Return the file names of two groups of backups in `directory`. The first group has a retention hold because data
+    loss is suspected. The second has never been compared with a later backup to check for data loss.
     """
     with suppress(errors.BackstayError):  # Unreadable directories are reported by `find_files`.
         destination = Destination(LocalStore(directory))
@@ -118,8 +118,10 @@ def _of_found_file(file: backup_files.BackupFile, suspected: Collection[str], un
 
 
 def _as_series(files: Sequence[tuple[Candidate, int]]) -> Iterator[Candidate]:
-    """Link older files to their successors so that they need not all be read. Two files are not linked if the revision
-    decreased or the size fell by more than half between them. `files` must be sorted newest first.
+    """Treat a newer snapshot file as the successor of an older one, so that not all of the older files have to be read.
+    `files` must be sorted newest first.
+
+    A file is not treated as a successor if it has a lower revision than the older file or is less than half its size.
     """
     later: Candidate | None = None
     total = later_size = 0

@@ -23,7 +23,9 @@ _CREATED_BY_KUBEADM = re.compile(
 )
 """The objects that kubeadm creates in addition to those that every control plane creates."""
 _ALSO_OF_USERS = re.compile(rb"/registry/((cluster)?role(binding)?s|priorityclasses|pods)/")
-"""The resource types that fingerprints attribute to the control plane but that users can also create."""
+"""The resource types that are classified as control-plane data when etcd states are compared, although users can also
+create objects of these types.
+"""
 _BUILT_IN_NAME = re.compile(
     rb"""(system:|kubeadm:|system-|coredns-|kube-proxy-).+
     | admin | edit | view | cluster-admin | kube-proxy | extension-apiserver-authentication-reader""",

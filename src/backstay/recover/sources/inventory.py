@@ -33,8 +33,8 @@ from backstay.verdict.state import FIRST_REVISION, HERE, RaftLog, Source
 class Inventory:
     """The recovery sources found on one host.
 
-    `known` lists the sources that the host has compared, and `dismissed` lists those that have no additional data. Both
-    identify a source by its `shared_name`, which is the same on all hosts.
+    `known` lists the sources that the host has compared, and `dismissed` lists the sources that turned out to add no
+    data. Both lists use each source's `shared_name`, which is the same on all hosts.
     """
 
     sources: tuple[Source, ...] = ()
@@ -45,11 +45,13 @@ class Inventory:
     unread_storage: UnreadStorage | None = None
     max_key_loss: float = MAX_KEY_LOSS
     settled_revisions: tuple[int, int] = (0, 0)
-    """The result of `SourceComparison.settled_revisions` for the data of the host's member."""
+    """The first and last revision of the part of the local member's history that needs no further checks for data loss.
+    See `SourceComparison.settled_revisions`.
+    """
 
     def has_settled(self, before_deletion: KnownState) -> bool:
-        """Check whether this host's backups show that the deletion following `before_deletion` has been accepted and
-        does not need to be undone.
+        """Check whether this host's backups show that a deletion has been accepted and does not need to be undone.
+        `before_deletion` is the data as it was before that deletion.
         """
         first, last = self.settled_revisions
         own = (source.state for source in self.sources if source.is_own and source.state is not None)
@@ -58,8 +60,10 @@ class Inventory:
 
 
 def sources_of(comparison: SourceComparison, candidates: Sequence[Candidate], host: str) -> dict[Source, Candidate]:
-    """Return this host's sources for the cluster assessment. These are the local member's data, the sources that no
-    other local source contains, and the encrypted sources that could be relevant but require a private key.
+    """Return the recovery sources that this host contributes to the cluster assessment:
+    * the local member's data
+    * each source whose data is not already contained in another source on this host
+    * each encrypted source that could be relevant but cannot be read without a private key
     """
     usual = [candidate for candidate in candidates if not candidate.is_last_resort]
     heads = comparison.heads(usual)
@@ -89,20 +93,25 @@ def sources_of(comparison: SourceComparison, candidates: Sequence[Candidate], ho
 
 
 def known_sources(comparison: SourceComparison) -> tuple[Source, ...]:
-    """Return the local member's data and the cluster's other sources that have already been compared, without reading any more."""
+    """Return the recovery sources that have already been compared: the local member's data and the cluster's other
+    sources. This does not read any further sources.
+    """
     usable = (one for one in comparison.states if comparison.is_own(one) or one not in comparison.left_out)
     return tuple(_source(comparison, one, host=HERE) for one in usable)
 
 
 def merge(inventories: Collection[Inventory]) -> tuple[Source, ...]:
-    """Merge the sources of all hosts. One host's findings about a shared backup apply to the other hosts too."""
+    """Merge the recovery sources found on all hosts. If several hosts can access the same backup, what one host has
+    found out about it also applies to the others.
+    """
     known = {name for inventory in inventories for name in inventory.known}
     dismissed = {name for inventory in inventories for name in inventory.dismissed}
 
     def counts(source: Source) -> bool:
         if source.state is None:
             return source.shared_name not in known
-        # A host without backups has only etcd's revision history, so check the other hosts' backups.
+        # This source predates a loss of keys. A host without backups cannot tell from etcd's revision history whether
+        # the loss has already been accepted, so check whether any host's backups show that it has.
         if source.state.is_before_loss and not source.is_held:
             return not any(inventory.has_settled(source.state) for inventory in inventories)
         return source.is_own or source.state.is_before_loss or source.shared_name not in dismissed
@@ -111,10 +120,10 @@ def merge(inventories: Collection[Inventory]) -> tuple[Source, ...]:
 
 
 def with_values(source: Source, comparison: SourceComparison, candidate: Candidate) -> Source:
-    """Return `source` with hashes of its key-value pairs added, if `candidate` can be read.
+    """Return `source` with a hash of each key-value pair added, if `candidate` can be read.
 
-    Fingerprints cannot be used to compare values because they hash whole records, and the same value may have been
-    written at a different revision.
+    These hashes are used to compare values between sources. A source's existing hashes (its fingerprint) are unsuitable
+    because they include revisions, so they differ if the same value was written at a different revision.
     """
 
     def read() -> array[int]:
@@ -186,8 +195,11 @@ def _source(comparison: SourceComparison, candidate: Candidate, host: str) -> So
 
 
 def _continues_held_backup(comparison: SourceComparison, candidate: Candidate) -> bool:
-    """Check whether `candidate` contains a backup that is on hold because of a history break. Superseded backups are
-    not passed to the cluster assessment, so `candidate` must report the break instead.
+    """Check whether `candidate` includes the data of a backup that is on hold because etcd lost data after it was
+    taken.
+
+    `candidate` supersedes such a backup, so the cluster assessment never sees the backup itself. The data loss must
+    therefore be reported through `candidate`.
     """
     held = (state for one, state in comparison.states.items() if one.is_before_proven_break)
     state = comparison.states.get(candidate)
@@ -195,10 +207,10 @@ def _continues_held_backup(comparison: SourceComparison, candidate: Candidate) -
 
 
 def _is_released(comparison: SourceComparison, candidate: Candidate) -> bool:
-    """Check whether the candidate's backup has been released, meaning that it is allowed to expire.
+    """Check whether the candidate's backup has been released, which means that it is allowed to expire.
 
-    Releases are not recorded for plain files, so a file is treated as released if this host has compared it with a
-    later backup and no backup is on hold.
+    For plain snapshot files, this is not recorded and has to be inferred. A file is treated as released if this host
+    has compared it with a later backup and no backup has a retention hold.
     """
     backup, others = candidate.backup or candidate, comparison.reader.candidates
     if backup.kind is not Kind.FILE or backup.remembered is None or any(other.is_held for other in others):
@@ -210,10 +222,11 @@ def _is_released(comparison: SourceComparison, candidate: Candidate) -> bool:
 
 
 def _accepted_backup(comparison: SourceComparison, released: Sequence[Candidate]) -> list[Candidate]:
-    """Return the newest backup that was taken after an intentional deletion of the cluster's data. The operator
-    accepted the deletion by allowing the sources in `released` to expire, so the deleted keys must not be restored.
+    """Return the newest backup that was taken after the cluster's data was deleted intentionally.
 
-    If an earlier recovery restored the empty data, that recovery has already discarded the other sources.
+    The sources in `released` still contain the deleted keys. By allowing these sources to expire, the operator accepted
+    the deletion, so the keys must not be restored. If an earlier recovery restored the empty data, that recovery has
+    already discarded the other sources.
     """
     states = comparison.states
 
@@ -231,9 +244,10 @@ def _accepted_backup(comparison: SourceComparison, released: Sequence[Candidate]
 
 
 def _is_empty_on_purpose(comparison: SourceComparison, candidate: Candidate) -> bool:
-    """Check whether `candidate` appears to be intentionally empty. This requires that some host has backed up the empty
-    cluster and that no backup is on hold. All storage locations must also be reachable, because any of them could
-    contain a hold.
+    """Check whether `candidate` appears to be intentionally empty. All of the following must be true:
+    * Some host has backed up the empty cluster.
+    * No backup is under a retention hold.
+    * All storage locations are reachable, because an unreachable one could contain a hold.
     """
     state = comparison.states[candidate]
     backups = (known for one, known in comparison.states.items() if one.remembered or one.kind is Kind.BACKUP)
@@ -244,7 +258,9 @@ def _is_empty_on_purpose(comparison: SourceComparison, candidate: Candidate) -> 
 
 
 def _unreachable_histories(comparison: SourceComparison, head: Candidate) -> list[Candidate]:
-    """Return an unreachable storage location whose revision history differs from that of `head`, if there is one.
+    """Look for an unreachable storage location whose revision history conflicts with the best recovery source, `head`.
+    Return a list of at most one such location.
+
     Unreachable storage must not block a recovery, but the operator needs to know about a conflicting history.
     """
     best = comparison.states[head]
@@ -256,8 +272,9 @@ def _unreachable_histories(comparison: SourceComparison, head: Candidate) -> lis
 
 
 def _is_outdone(comparison: SourceComparison, locked: Candidate, best: Candidate) -> bool:
-    """Check whether the encrypted backup `locked` can be left unread. This is the case if it belongs to a series of
-    backups that the local member's complete WAL continues. The plan still lists the backup.
+    """Check whether the recovery can ignore an encrypted backup (`locked`) instead of reading it. It can if the local
+    member's WAL is complete and continues the series of backups that this backup belongs to. The recovery plan still
+    lists the backup.
     """
     if locked.is_before_proven_break or locked.is_before_gap or not comparison.is_own(best):
         return False

@@ -51,7 +51,12 @@ class LocalMember:
         return self.why_foreign_by(authority, members_of(store), is_directory=file_status.is_dir(store.path))
 
     def why_foreign_by(self, authority: bytes, members: Sequence[Member], *, is_directory: bool = False) -> str:
-        """Return the same result as `why_foreign`, given a database's `members` and the CA bundle `authority` published in it."""
+        """Explain why a database belongs to a different cluster, or return an empty string if nothing indicates that it
+        does.
+
+        This is the same check as `why_foreign`, for a caller that already has the database's member list and the CA
+        bundle published in it (`authority`).
+        """
         theirs = list(certificates_in(authority)) if self.authorities else []
         if self.has_other_authority(authority):
             return "it belongs to a cluster with a different certificate authority"
@@ -66,8 +71,8 @@ class LocalMember:
 
 
 def local_member(etcd: Installation | None, found: EtcdHost, files: HostFiles) -> LocalMember:
-    """Describe the member that `etcd` runs, using the discovery result `found` for `files`. This function is read-only
-    and does not raise errors.
+    """Describe the member that the installation `etcd` runs. `files` gives access to the host's files, and `found` is
+    the result of discovering etcd on that host. This function is read-only and does not raise errors.
     """
     if etcd is None or etcd.data_dir is None:
         return LocalMember()

@@ -62,11 +62,13 @@ _NEVER = datetime.min.replace(tzinfo=UTC)
 
 @dataclass(eq=False, kw_only=True)
 class Reading:
-    """The opened data of a recovery candidate.
+    """A candidate source for a recovery, opened for reading.
 
-    * `time`: when the cluster had this data, or the earliest possible time if only part of a data directory is used
-    * `base`: the backup that was rolled forward
-    * `why_incomplete`: empty only if the data includes every write that the data directory's member acknowledged
+    * `time`: when the cluster had this data. If only part of a data directory is used, this is the earliest possible
+      time
+    * `base`: the backup onto which later changes were replayed
+    * `why_incomplete`: why writes may be missing. It is empty only if the data includes every write that the data
+      directory's member acknowledged
     * `notes`: how a corrupt data directory was handled
     * `damage`: any corruption that could not be repaired
     """
@@ -85,14 +87,16 @@ class Reading:
 
     @property
     def store(self) -> OpenedStore:
-        """The opened database. It is unavailable only if `Reader.describe` deferred reading the source."""
+        """The opened database. Do not use this property if `Reader.describe` has postponed reading the source, because
+        the database is not open yet.
+        """
         assert isinstance(self.data, OpenedStore)
         return self.data
 
     @property
     def unread(self) -> UnreadBackup | None:
-        """The backup if reading it was deferred, in which case `local` is the path to which it will be restored;
-        otherwise None.
+        """The backup that has yet to be read, or None if reading was not deferred. For such a backup, `local` is the
+        path to which it will be restored.
         """
         return self.data if isinstance(self.data, UnreadBackup) else None
 
@@ -100,7 +104,8 @@ class Reading:
     def state(self) -> KnownState:
         """The state used to compare this source with others. Raises `FormatError` if the data is malformed."""
         fingerprint = before_unused_bump(fingerprint_of(self.store), self.store)
-        # A point-in-time source inherits the Raft index of its base source, so that index cannot be compared.
+        # A point-in-time restore point only has the Raft index of the source on which it is based. Do not use that
+        # index in comparisons.
         if self.candidate.backup is not None:
             fingerprint = replace(fingerprint, raft_index=None)
         base = self.base.state.fingerprint if self.base else None
@@ -122,7 +127,9 @@ class _CheckedDigest:
 
 
 class Reader(Closing):
-    """Opens and caches recovery candidates. A temporary directory is created inside `beside` and removed by `close`."""
+    """Opens and caches the candidate sources for a recovery. It creates a temporary directory inside the directory
+    `beside`, and `close` removes it.
+    """
 
     def __init__(
         self, candidates: Iterable[Candidate], beside: Path, unpacking: Unpacking, clock: Clock, progress: Progress
@@ -130,8 +137,9 @@ class Reader(Closing):
         self.candidates = sorted(candidates, key=lambda candidate: candidate.time or _NEVER, reverse=True)
         """The candidates, sorted newest first."""
         self.alternatives: list[Candidate] = []
-        """The alternatives to salvaged data directories. Each is a backup rolled forward with the readable part of the
-        directory's WAL. The alternative and the salvaged data may each contain keys that the other is missing.
+        """The recovery sources that can be used instead of the data salvaged from a corrupt data directory. Each is a
+        backup onto which the readable part of that directory's WAL is replayed. Such a source may contain keys that the
+        salvaged data is missing, and vice versa.
         """
         self.damaged: set[Candidate] = set()
         """The data directories that were found to be corrupt."""
@@ -152,7 +160,7 @@ class Reader(Closing):
         return found
 
     def attempt(self, candidate: Candidate) -> Reading | BackstayError:
-        """Open `candidate` like `read`, but return errors caused by the source instead of raising them."""
+        """Open `candidate`. Unlike `read`, return an error caused by the source instead of raising it."""
         if candidate not in self._read:
             read = self._open_file if candidate.files is None else self._open_directory
             self._read[candidate] = caught(partial(read, candidate))
@@ -184,13 +192,15 @@ class Reader(Closing):
         return state
 
     def describe(self, backup: Candidate, own: MemberFiles) -> Reading:
-        """Open `backup` like `read`, but defer reading its records if they are not needed to plan a recovery of the
-        member whose files are `own`.
+        """Open `backup` as `read` does, but do not read its records yet if the recovery can be planned without them.
+        `own` contains the files of the member that is being recovered.
         """
         return self.unread(backup, own) or self.read(backup)
 
     def unread(self, candidate: Candidate, own: MemberFiles) -> Reading | None:
-        """Open `candidate` without reading its records, or return None if they are needed or have already been read."""
+        """Open the recovery source `candidate` without reading its records. Returns None if the records have to be
+        read, or have been read already.
+        """
         if candidate in self._read:
             return None
         if candidate not in self._unread:
@@ -227,7 +237,7 @@ class Reader(Closing):
         return self.read(directory)
 
     def rewind(self, whole: Candidate, revision: int, *, is_before_deletion: bool = False) -> Candidate:
-        """Return a candidate for an earlier revision in the history of `whole`."""
+        """Return a candidate recovery source that contains the data of the source `whole` as of an earlier revision."""
 
         def fetch(new_directory: NewDirectory) -> LocalSource:
             target = new_directory() / f"revision-{revision}.db"
@@ -276,7 +286,7 @@ class Reader(Closing):
     def release(self, kept: Path | None = None) -> None:
         """Close all open databases to unlock their files, and delete all fetched data except the directory `kept`."""
         while self._stores:
-            # If the source has changed, the recovery examines it again later.
+            # A changed source can be ignored here because the recovery examines it again later.
             with contextlib.suppress(errors.SourceChanged):
                 self._stores.pop().close()
         self._read.clear()
@@ -371,9 +381,10 @@ class Reader(Closing):
     def _apply_log(
         self, directory: Candidate, base: Reading | None, failed: list[str], *, is_only_base: bool = False
     ) -> Reading | None:
-        """Replay the WAL of `directory` on top of `base`. Unless `is_only_base` is set, fall back to an empty database
-        and then to a backup. If the WAL cannot be replayed on `base` or on a backup, the reason is appended to
-        `failed`.
+        """Replay the WAL of `directory` on top of the data in `base`.
+
+        If that is not possible, try an empty database and then the backups, unless `is_only_base` is set. When a replay
+        on `base` or on a backup fails, the reason is appended to `failed`.
         """
         files = directory.files
         assert files is not None
@@ -532,8 +543,10 @@ def _state_of(candidate: Candidate, fingerprint: Fingerprint) -> KnownState:
 
 
 def _is_enough_for_a_plan(state: Fingerprint) -> bool:
-    """Check whether a recovery can be planned from the fingerprint alone. This is not possible if there are leased user
-    keys, which the plan must list because they may be locks.
+    """Check whether a recovery can be planned from the stored summary of the data (fingerprint), without reading the
+    data itself.
+
+    The summary is not enough if any user keys have a lease. Such keys may be locks, so the plan must list them.
     """
     return state.keys is not None and not state.is_empty and not state.keys.count(KeyKind.USER_EXPIRING)
 

@@ -49,10 +49,11 @@ from backstay.verdict.source_options import SourceOptions
 
 MOST_HISTORIES = 8
 BACKUPS_PER_HISTORY = 3
-"""The number of backups to consider per revision history. The older ones are fallbacks in case the latest is corrupt.
+"""The number of recent backups to consider from each revision history. The older ones are fallbacks in case the latest
+is corrupt.
 
-The same number of regular backups is always considered too, because the extra backups taken between them depend on the
-same full backup.
+The most recent backups may be extra (unscheduled) backups, which depend on the same full backup. The same number of
+regular backups is therefore always considered as well.
 """
 
 
@@ -61,9 +62,9 @@ class Backups:
     """The backups of one cluster in an open repository, oldest first.
 
     * `name`: the repository as specified with --from
-    * `identities`: returns the private keys that decrypt the control-plane files
-    * `explain`: adds details to a missing-key error
-    * `remembered`: the backups whose fingerprints are stored on this host
+    * `identities`: a function that returns the private keys for decrypting the control-plane files
+    * `explain`: a function that adds details to an error about a missing key
+    * `remembered`: the backups for which this host stores a summary of the data (a fingerprint)
     * `rolled_back`: the recoveries that this host has rolled back
     """
 
@@ -105,8 +106,8 @@ class Backups:
         of_spares = self._of_spares()
         histories = sorted(self._histories(), key=lambda history: history[-1].lineage not in of_spares)
         for number, history in enumerate(reversed(histories)):
-            # A released backup was once on hold. If it is the last backup of a revision history, the cluster has since
-            # left that history.
+            # A released backup is one whose retention hold has been lifted. If a revision history ends with such a
+            # backup, the cluster has since moved on to a different history.
             is_settled = number > 0 and history[-1].id in released
             is_settled |= self._is_old_import(history[-1]) and held.isdisjoint(point.id for point in history)
             backups = replace(
@@ -132,7 +133,9 @@ class Backups:
                     yield later
 
     def without_spares(self, *, unless: str) -> Backups:
-        """Return these backups without the ones taken on a spare machine, unless the --at value `unless` refers to one of them."""
+        """Return a copy of this list that excludes backups taken on a spare machine. `unless` is the value of --at: if
+        it refers to such a backup, that backup's series is kept.
+        """
         lineages = {lineage for lineage in self._of_spares() if not lineage.startswith(unless.partition("-")[0])}
         return replace(self, points=[point for point in self.points if point.lineage not in lineages])
 
@@ -148,10 +151,11 @@ class Backups:
         return {point.id for point in (*history[-BACKUPS_PER_HISTORY:], *regular[-BACKUPS_PER_HISTORY:])}
 
     def _is_old_import(self, point: Manifest) -> bool:
-        """Check whether `point` is an imported snapshot that is older than a backup taken by a host.
+        """Check whether the backup `point` is an imported snapshot that is older than a backup taken by a host.
 
-        Without a private key, the only sign of an import is that it was not compared with the previous backup. Backups
-        taken by the earliest releases were not compared either, so they look the same.
+        Without a private key, the backup's origin cannot be read. It is then assumed to be an import if it was not
+        compared with the previous backup. This also matches backups taken by the earliest backstay releases, which did
+        not make that comparison.
         """
         if point.comparison is not None or any(backup.id == point.id for backup in self.remembered):
             return False
@@ -163,7 +167,9 @@ class Backups:
         return lineages_of_spares(self.repository, self.points, [backup.id for backup in self.remembered])
 
     def candidate(self, state: State, backup: Candidate | None = None) -> Candidate:
-        """Return the candidate for a restore point. `backup` is the existing candidate for its base backup, if any."""
+        """Describe a restore point as a candidate source for a recovery. If the backup on which the restore point is
+        based already has a candidate, pass that as `backup`.
+        """
         point, facts = state.point, readable_facts(self.repository, state.point)
         revision = state.revision or (facts.revision if facts is not None else None)
         is_backup = state.revision is None or (facts is not None and revision == facts.revision)
@@ -221,11 +227,13 @@ class Backups:
         return list(found.values())
 
     def _archive(self, last: Manifest, backup: Candidate) -> Iterator[Candidate]:
-        """Yield the latest restore point in the change archive after the backup `last`, and a placeholder for any
-        corruption that hides later changes.
+        """Yield the latest restore point in the change archive that follows the backup `last`. If corruption makes
+        later changes unreadable, also yield a placeholder that reports the problem.
         """
         timeline = Timeline(self.repository, self.points[: self.points.index(last) + 1])
-        if backup.is_held:  # After a mass deletion, the archived changes are attached to the next backup.
+        # A backup can be on hold because of a mass deletion. In that case, the changes archived after it are stored
+        # with the next backup, so look for them there.
+        if backup.is_held:
             windows = (window for window in Timeline(self.repository, self.points).after(last) if window.next)
             yield from (self.candidate(State.within(window, window.end), backup) for window in windows)
         if not timeline.has_archive or self.is_last_resort:

@@ -43,7 +43,9 @@ class SourceRow:
 
 
 def with_loss(record: RecoveryRecord, chosen: SourceRow) -> RecoveryRecord:
-    """Return `record` updated with the actual or possible data loss of the `chosen` source, for use in the report."""
+    """Return the recovery `record` with details of the data that is or may be lost by restoring the `chosen` source.
+    These details appear in the report.
+    """
     if chosen.lost_revisions == 0:
         return record
     return replace(record, source_time=chosen.time, lost_seconds=chosen.lost_seconds)

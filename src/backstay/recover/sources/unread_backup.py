@@ -1,7 +1,7 @@
 """Defers reading a backup until the recovery plan is confirmed, then restores it directly into the new data directory.
 
-Planning needs only the backup's manifest, its small buckets and the fingerprint stored on this host. When recovering to
-the end of the change archive, planning also reads the archive batches.
+Planning needs only the backup's manifest, its small database buckets and the summary of its data (fingerprint) that is
+stored on this host. When recovering to the end of the change archive, planning also reads the archive batches.
 """
 
 import os
@@ -42,8 +42,8 @@ the plan.
 class UnreadBackup:
     """A backup whose key-value records have not been read yet.
 
-    `facts` omits anything that can be determined only from the records. `authority` is the CA bundle that the API
-    server published in etcd.
+    Its `facts` field therefore omits anything that can be determined only from the records. `authority` is the CA
+    bundle that the API server published in etcd.
     """
 
     repository: Repository
@@ -70,10 +70,12 @@ class UnreadBackup:
 
 
 def open_unread(repository: Repository, state: State, backup: Fingerprint) -> UnreadBackup | None:
-    """Open a restore point without reading its records, or return None if planning should read them.
+    """Open a restore point without reading its records yet. Return None if the records should be read while the
+    recovery is being planned.
 
-    `state` is either the backup with the fingerprint `backup` or the end of the change archive that follows it. Raises
-    an error if a private key or a file is missing, or if an archive batch is corrupt.
+    The restore point (`state`) is either a backup or the end of the change archive that follows it. `backup` is the
+    summary of that backup's data that is stored on this host. Raises an error if a private key or a file is missing, or
+    if an archive batch is corrupt.
     """
     point = open_chosen(repository, state)
     recorded = point.facts

@@ -1,5 +1,7 @@
-"""Represents backup storage that could not be read. This does not block a recovery, but backstay cannot then report
-that the cluster is healthy or that no backup exists.
+"""Represents backup storage that could not be read.
+
+A recovery can proceed without that storage. However, its contents are unknown, so backstay cannot report that the
+cluster is healthy or that no backup exists.
 """
 
 from typing import NamedTuple

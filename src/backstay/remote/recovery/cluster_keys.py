@@ -38,8 +38,9 @@ def keys_to_roll_back(hosts: Hosts, request: Request, names: Sequence[str]) -> d
 
     for member in names:
         check(member, request.public)
-    # Secrets are sent to a host only if a key is missing. The key may exist only in a backup on a host that is queried
-    # later, so a second pass is needed.
+    # If an encryption key is still missing, ask again with the secrets that the first request omitted. Secrets are sent
+    # to a host only in this case. The key may exist only in a backup on a host that is asked later, so a further pass
+    # rechecks the hosts that came before it.
     for attempt in (request, request.public):
         for member in names:
             if any(plan.unreadable for plan in results[member].values()):

@@ -179,14 +179,16 @@ class Driver:
         return plan, of_all
 
     def keys_to_roll_back(self) -> dict[str, KeyPlan]:
-        """Plan the encryption keys that the API servers will need after the rollback. This is skipped for an
-        interrupted recovery, which must always be reversible.
+        """Determine the encryption keys that the API servers will need after the rollback. This is skipped for an
+        interrupted recovery, because rolling one back must always be possible.
         """
         names = [name for name, progress in self._progress.items() if not progress.own.is_new]
         return keys_to_roll_back(self._hosts, self._request, names) if self._state is State.FINISHED else {}
 
     def send_rollback_keys(self, keys: Mapping[str, KeyPlan]) -> None:
-        """Send the encryption keys planned by `keys_to_roll_back` to the hosts."""
+        """Send the hosts the encryption keys that their API servers will need after a rollback, as planned by
+        `keys_to_roll_back`.
+        """
         changed = [name for name, planned in keys.items() if planned.text]
         self._hosts.run(lambda host: host.call(store_rollback_keys, keys[host.name]), changed)
 
@@ -219,8 +221,10 @@ class Driver:
     # Implementation of the `Ending` protocol.
 
     def outcome_of(self, report: ClusterReport | ClusterRollback) -> RecoverySummary | None:
-        """Return the outcome to record. For a recovery, this is the outcome on the host that created the cluster, or on
-        the last host that joined if no cluster was created. Returns None if the recovery had already finished.
+        """Return the outcome to record for a recovery or rollback, or None if the recovery had already finished.
+
+        A recovery uses the outcome from the host that created the cluster. If no cluster was created, it uses the
+        outcome from the last host that joined.
         """
         if isinstance(report, ClusterRollback):
             return RecoverySummary(ROLLED_BACK)
@@ -331,7 +335,7 @@ class Driver:
         machines = () if self._hosts.statefulset else self._parts
         of_kubectl = self._hosts.run(lambda host: host.call(wait_for_kubectl, self._request.public, unrouted), machines)
         state = observe_members(self._hosts, self._request.public).state
-        # The member may have been busy with the new backup, so check again.
+        # A member that is running but not serving requests may only have been busy with the new backup, so check again.
         if any(member.status is Status.RUNS for member in state.members):
             state = observe_members(self._hosts, self._request.public).state
         verdict = decide(state)
@@ -355,7 +359,9 @@ class Driver:
         return self._run_step(lambda: self._hosts[founder].call(steps.bootstrap, request, seen))
 
     def _stop_members(self) -> dict[str, Survivor]:
-        """Stop all members, starting with those that have no data, and return each host's vote for the founding member."""
+        """Stop all members, starting with those that have no data. Return each host's vote for the member that will
+        bootstrap the new cluster.
+        """
         request, votes = self._request.public, dict[str, Survivor]()
         names = [name for name in self._doing(Action.BOOTSTRAP, Action.JOIN) if not self._parts[name].is_new]
         *earlier, last = stop_order(self._read_members(names)) or [()]
@@ -365,16 +371,16 @@ class Driver:
 
         for group in earlier:
             stop(group)
-        self._begin_outage()  # A StatefulSet stops its pods in its own order from this point on.
+        self._begin_outage()  # For a StatefulSet, this stops all remaining pods in the order that Kubernetes chooses.
         stop(last)
         return votes
 
     def _refuse_second_bootstrap(self) -> None:
-        """Raise `RecoveryOvertaken` if another host has started its recovery before the host that is meant to create
-        the new cluster.
+        """Raise `RecoveryOvertaken` if the hosts have started recovering out of order.
 
-        This means that the latter has lost its journal or that an operator has continued manually. Bootstrapping again
-        would create two clusters.
+        The host that creates the new cluster must start first. If another host has already started, either the first
+        host has lost its journal or an operator has continued manually. Bootstrapping again would then create two
+        clusters.
         """
         if begun := [name for name, progress in self._progress.items() if progress.has_begun]:
             raise errors.RecoveryOvertaken(
@@ -396,7 +402,8 @@ class Driver:
         report = self._run_step(
             lambda: self._hosts[name].call(steps.join, request, url, member, files, linked, serving)
         )
-        # The tunnels close when this command exits, so the next host can join only through another multi-host command.
+        # The tunnels between the hosts close when this command exits. The next host needs them to join, so suggest
+        # another multi-host command.
         return replace(report, url=url, next_command=self._command(Command(" --resume"))) if linked else report
 
     def _close(self, plan: ClusterPlan) -> tuple[list[str], list[str]]:
@@ -425,7 +432,9 @@ class Driver:
             )
 
     def _run_step[T](self, step: Callable[[], T]) -> T:
-        """Run an idempotent step that depends on responses from the members."""
+        """Run a step that needs the etcd members to respond. The step must be idempotent, because the StatefulSet
+        subclass retries it if etcd restarts.
+        """
         return step()
 
     def _begin_outage(self) -> None:
@@ -455,8 +464,10 @@ class Driver:
         return next(iter(self._progress.values())).plan
 
     def _assign_parts(self, plan: ClusterPlan) -> None:
-        """Match each host in the plan to a connected host. The host's own journal takes precedence because the plan may
-        have been created on a machine that uses a different name for it.
+        """Match each host in the plan to a connected host.
+
+        The plan may have been created on a machine that uses different names for the hosts. The name recorded in a
+        host's own journal therefore takes precedence over the name used to connect to it.
         """
         self._plan = plan
         self._request = replace(

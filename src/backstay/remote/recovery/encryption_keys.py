@@ -75,8 +75,10 @@ def store_rollback_keys(session: Session, keys: KeyPlan) -> None:
 
 
 def _rollback_file(session: Session) -> RollbackKeyFile:
-    """Return the EncryptionConfiguration file that will be in effect after a rollback. The host's own recovery is
-    rolled back last, so the file that it saved takes precedence.
+    """Return the EncryptionConfiguration file that will be in effect after a rollback.
+
+    Both the multi-host plan and this host's own recovery may have saved a copy of the file. The host's own recovery is
+    rolled back last, so its copy takes precedence.
     """
     journal = current_journal(session)
     own = [recovery.path.parent for recovery in journal.recoveries(session)]

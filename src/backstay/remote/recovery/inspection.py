@@ -99,7 +99,7 @@ def inspect_host(session: Session, request: Request, name: str) -> HostState:
     stamp, status = stamp_of(facts.data_directory), _watch(session, facts, ELECTION_SECONDS, partial(_may_elect, facts))
     serves = status is Status.SERVES
     line = inspect_member(facts, stands_by=False, progress=here.tools.progress)
-    # The WAL of a wiped member is not evidence that no writes were lost.
+    # Check the WAL only if the member has data. A wiped member's WAL cannot show that no writes were lost.
     if line.data == IN_USE and stored(facts.data_directory).revision > FIRST_REVISION:
         line = replace(line, has_whole_log=not why_log_may_be_cut(wal_directory_of(facts), may_be_restored=True))
     files = files_of_member(facts.etcd)
@@ -130,9 +130,10 @@ def find_refusal(session: Session, request: Request) -> str:
 
 
 def wait_for_kubectl(session: Session, request: Request, unrouted: str) -> str:
-    """Wait for kubectl to work on this host after a recovery, and return the reason if it does not. The check is
-    skipped if kubectl uses the address `unrouted`, because that address has already been reported as not reaching the
-    cluster.
+    """Wait for kubectl to work on this host after a recovery, and return the reason if it does not.
+
+    `unrouted` is an API server address that has already been reported as not reaching the cluster. If kubectl uses that
+    address, the check is skipped.
     """
     return replace(this_host(session, request), unrouted=unrouted).wait_for_kubectl()
 
@@ -181,7 +182,8 @@ def ask_members(session: Session, request: Request, members: tuple[Member, ...])
 
 
 def list_sources(session: Session, request: Request, member: MemberState, reads_values: bool) -> Inventory:
-    """Return the local member's data and the sources that are not contained in any other source on this host.
+    """List this host's possible recovery sources. The local member's data is always listed. Any other source is omitted
+    if a different source on this host already contains its data.
 
     The etcd values are hashed only if `reads_values` is true. Hashing is slow, and is needed only when the operator has
     to choose a source.
@@ -220,8 +222,8 @@ def list_sources(session: Session, request: Request, member: MemberState, reads_
 
 
 def _locked_base(comparison: SourceComparison, member: MemberState, sources: list[Source]) -> list[Source]:
-    """Return a placeholder source that represents an encrypted backup rolled forward with the member's WAL. The list is
-    empty if no encrypted backup is needed.
+    """Return a placeholder for a recovery source that cannot be examined without a private key: an encrypted backup
+    with the member's WAL replayed onto it. Return an empty list if no encrypted backup is needed.
     """
     lacks_key = any(isinstance(comparison.reader.known(one), LOCKED) for one in comparison.reader.candidates)
     if not lacks_key or member.log.last == NO_ENTRY or any(source.is_complete for source in sources):
@@ -253,9 +255,11 @@ def _watch(
 
 
 def _may_elect(facts: HostFacts) -> bool:
-    """Check whether a leader election could succeed, because waiting for one that cannot only prolongs the outage. This
-    requires a majority of the voting members to be listening. It is assumed to be true for a single member, or if etcd
-    has its own network namespace.
+    """Check whether the members could elect a leader. If they cannot, waiting for an election would only prolong the
+    outage.
+
+    An election requires a majority of the voting members to be listening on their peer URLs. The result is True without
+    a check if there is only one voting member, or if etcd has its own network namespace.
     """
     voters = [member for member in members_on_disk(facts.etcd) if not member.is_learner]
     if len(voters) < 2 or facts.etcd.has_own_network:

@@ -1,8 +1,9 @@
-"""Stores the confirmed multi-host plan on each host, so that it can be resumed or rolled back from any machine
-(docs/formats/hosts.md).
+"""Stores a multi-host recovery plan in a journal on each host once the operator has confirmed it. The recovery can then
+be resumed or rolled back from any machine (docs/formats/hosts.md).
 
-Individual steps are recorded in the host's own recovery journals instead. The first line of this journal identifies the
-last recovery journal that existed before the plan, so all later ones belong to the plan.
+This journal does not record the individual steps, which each host writes to its own recovery journals. Instead, its
+first line identifies the host's last recovery journal from before the plan. All later recovery journals belong to the
+plan.
 """
 
 from collections.abc import Collection

@@ -44,7 +44,9 @@ class Observation:
 
     @property
     def state(self) -> ClusterState:
-        """The cluster state to pass to `decide`. A new host replaces the member with the same name."""
+        """The cluster state on which the diagnosis (`decide`) is based. If a new host has the same name as an existing
+        member, it takes that member's place.
+        """
         members = self.having(Role.MEMBER, Role.NEW)
         names = {member.name for member in members}
         configured = {inventory.max_key_loss for inventory in self.inventories.values()} - {MAX_KEY_LOSS}
@@ -56,8 +58,8 @@ class Observation:
         )
 
     def seen_from(self, founder: str) -> OtherHostSources:
-        """Return the information about the other hosts that `founder`, the host that creates the new cluster, needs. It
-        uses this to report the data loss and to record which sources are abandoned.
+        """Summarise the other hosts' data for `founder`, the host that creates the new cluster. That host uses the
+        summary to report the data loss and to record which sources the recovery abandons.
         """
         state, others = self.state, [found for host, found in self.inventories.items() if host != founder]
         of_members = [source for source in state.sources if source.is_own and source.state is not None]
@@ -117,8 +119,8 @@ def observe_members(hosts: Hosts, request: Request) -> Observation:
 def with_sources(
     seen: Observation, hosts: Hosts, request: Request, names: list[str], *, reads_values: bool = False
 ) -> Observation:
-    """Return `seen` with the recovery sources of the named hosts added. Members that are serving requests are read last
-    because their data is still growing.
+    """List the recovery sources on the named hosts, and return the observation `seen` with these sources added. Members
+    that are serving requests are read last, because they are still receiving writes.
     """
     inventories = dict(seen.inventories)
     for serves in (False, True):

@@ -43,7 +43,7 @@ class HostPki(NamedTuple):
 
 
 def examine_hosts(hosts: Hosts, request: Request, names: Sequence[str], saved: SavedControlPlane) -> dict[str, HostPki]:
-    """Compare the named hosts with the backed-up control-plane files in `saved`."""
+    """Compare the control-plane files on each of the named hosts with the backed-up files."""
     return hosts.run(lambda host: host.call(examine_host, request.public, saved), names)
 
 
@@ -145,7 +145,7 @@ def check_access(session: Session, request: Request) -> ClientAccess:
 
 
 def store_pki(session: Session, plan_id: str, saved: SavedControlPlane) -> None:
-    """Stage the `saved` control-plane files in the directory that will contain this plan's journal."""
+    """Stage the control-plane files from the backup in the directory that will contain this plan's journal."""
     SavedPki(session.host, session.host.path(DIRECTORY) / plan_id, session.disk).store(saved)
 
 

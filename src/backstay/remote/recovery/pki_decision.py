@@ -29,7 +29,9 @@ class PkiDecision:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PkiDecider:
-    """Decides which CAs the `installed` hosts will use. New machines receive their files from the founding host."""
+    """Decides which CAs to use on the hosts that already have an installation (`installed`). New machines receive their
+    files from the host that bootstraps the recovered cluster.
+    """
 
     hosts: Hosts
     request: Request
@@ -43,7 +45,8 @@ class PkiDecider:
         lockout = self.preview.lockout
         if self.hosts.statefulset or self.founder not in self.installed:
             return PkiDecision(omissions=lockout.notices)
-        # If the founding host already has the CAs that match the recovered data, copy its CAs to any reinstalled hosts.
+        # The host that creates the recovered cluster may already have the CAs that match the recovered data. In that
+        # case, copy the CAs from that host to any reinstalled hosts.
         saved = lockout.saved or self._files_of_founder()
         examined = examine_hosts(self.hosts, self.request, self.installed, saved) if saved.files else {}
         differing = {name: host for name, host in examined.items() if host.differs}

@@ -73,12 +73,14 @@ class RemovedMember:
 class ClusterPlan:
     """The plan for a multi-host recovery.
 
-    If `source` is None, the cluster is still running and the other hosts join it at `join_url`, through the member
-    `join_id`.
+    If `source` is None, the cluster is still running. The other hosts then join it through the member `join_id` at
+    `join_url`.
 
-    `replaces_serving` lists the members that are serving data that the plan replaces, or that have writes missing from
-    the result. If there are any, the user must confirm by typing a member name. `has_open_break` means that the cluster
-    has an unresolved history break, which the joins do not resolve.
+    `replaces_serving` lists the members that are serving data that the plan replaces, and the members that have writes
+    missing from the result. If there are any, the user must confirm by typing a member name.
+
+    `has_open_break` means that there is unresolved evidence of data loss in the cluster (a history break). Joining the
+    hosts does not resolve it.
     """
 
     id: str
@@ -104,9 +106,10 @@ class ClusterPlan:
     this field.
     """
     keeps_served_data: bool = False
-    """Whether the member on the founding host was serving requests when the plan was made. If so, using its own data as
-    the source means using the data that it served. This is recorded because it cannot be determined after the member
-    has been stopped.
+    """Whether the member on the host that creates the new cluster was serving requests when the plan was made.
+
+    If so, a recovery from that member's own data uses the data exactly as the member served it. The plan records this
+    because it cannot be determined after the member has been stopped.
     """
     unreadable: tuple[str, ...] = ()
     """Human-readable descriptions of the values that an API server will be unable to decrypt."""
@@ -122,11 +125,11 @@ class ClusterPlan:
 
     @property
     def accounted_for(self) -> tuple[str, ...]:
-        """The members that cannot start another cluster, because they are lost or this command holds the lock on their
-        host.
+        """The members that cannot start a competing cluster, either because they are lost or because this command has
+        locked their host.
 
-        Each host is identified by both its member name and its peer URLs. The name alone is not enough if the member
-        never started or was rebuilt under another name. etcd's default peer URL is excluded because it does not
+        Each host is listed by its peer URLs as well as its member name, because the name is not enough if the member
+        never started or was rebuilt under another name. etcd's default peer URL is left out because it does not
         identify a host.
         """
         urls = (url for host in self.hosts for url in host.peer_urls if url != DEFAULT_PEER_URLS)

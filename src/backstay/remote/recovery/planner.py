@@ -54,7 +54,9 @@ _ABSENT = (errors.SourceNotFound, errors.RepositoryMissing)
 
 
 class Planner:
-    """Creates a recovery plan for `hosts`. `gone` contains the values of --gone."""
+    """Creates a recovery plan for `hosts`. `gone` lists the members that the operator has declared permanently lost
+    with `--gone`.
+    """
 
     def __init__(
         self, hosts: Hosts, request: Request, gone: tuple[str, ...], plan_id: str, clock: Clock, ask_pki: AskPki
@@ -73,7 +75,7 @@ class Planner:
 
     @property
     def saved_pki(self) -> SavedControlPlane | None:
-        """The backed-up control-plane files, if the hosts have different CAs. Available after `plan` has been called."""
+        """The backed-up control-plane files. Set only if the hosts have different CAs, and only after `plan` has been called."""
         return self._pki.saved
 
     def plan(self, wanted: SourceOptions, ask: Ask) -> ClusterPlan:
@@ -119,8 +121,8 @@ class Planner:
             lambda host: host.call(has_changed, request, seen[host.name].stamp, state.is_empty(seen[host.name].member)),
             replaced,
         )
-        # Also check the members that keep running, because the data loss check compared the joining members with their
-        # data.
+        # Also check that the members that keep running have not lost data. The plan relies on that data, because the
+        # joining members were compared with it to rule out data loss.
         kept = [part.host for part in plan.doing(Action.KEEP) if part.member]
         answers |= self._hosts.run(
             lambda host: host.call(has_gone_back, request, seen[host.name].stamp, seen[host.name].member.revision), kept
@@ -130,8 +132,8 @@ class Planner:
         refuse_unreachable(self._blocked_connections(plan), skip=request.skip_preflight)
 
     def _refuse_returned_members(self, plan: ClusterPlan) -> None:
-        """Raise `RecoveryOvertaken` if a member listed in --gone is running again. The founding host would also detect
-        this, but only after the members have been stopped.
+        """Raise `RecoveryOvertaken` if a member listed in --gone is running again. The host that creates the new
+        cluster would also detect this, but only after the members have been stopped.
         """
         present = self._seen.having(Role.MEMBER, Role.NEW)
         for founder in plan.doing(Action.BOOTSTRAP):
@@ -159,7 +161,8 @@ class Planner:
     def _decide_with_key(self) -> Verdict:
         """Assess the cluster, reading any encrypted sources that affect the result.
 
-        Secrets are sent to a host only when it needs them for this, because they can decrypt every backup.
+        The operator's secrets can decrypt every backup, so they are sent to a host only if that host needs them to read
+        such a source.
         """
         while True:
             verdict = table.decide(self._seen.state, table.Request(gone=self._gone))
@@ -218,8 +221,8 @@ class Planner:
     # Join plans and bootstrap plans
 
     def _plan_named(self, places: Sequence[str], wanted: SourceOptions) -> ClusterPlan:
-        """Plan a recovery from a source that the operator specified. If a cluster is already serving that data, the
-        other hosts only join it.
+        """Plan a recovery from a source that the operator specified. If a running cluster already has that data,
+        nothing is restored and the other hosts join that cluster.
         """
         state = self._seen.state
         own = state.data_of(state.member_on(places[0]))
@@ -236,8 +239,8 @@ class Planner:
         """Plan a recovery in which the cluster keeps running and the other hosts join it."""
         state, joining = self._seen.state, verdict.joining
         kept = next(member for member in verdict.kept if member.is_examined)
-        # etcd refuses to add a member while a voting member is down. The first join removes its own old member, so the
-        # plan removes the others.
+        # etcd refuses to add a member while a voting member is down, so the old members must be removed first. The
+        # first host to join removes its own old member, and the plan removes the others.
         first = joining[0].peer_urls if joining else ()
         absent = [member.name for member in verdict.kept if not member.is_examined]
         if absent and needs_tunnel(kept.url, first):
@@ -263,7 +266,9 @@ class Planner:
         return self._preview_others(plan, kept.host, BEST_SOURCE)
 
     def _plan_bootstrap(self, places: Sequence[str], wanted: SourceOptions, *, is_named: bool) -> ClusterPlan:
-        """Plan the creation of a new cluster from the `wanted` source, on the first host in `places` that has it."""
+        """Plan the creation of a new cluster from the requested recovery source. `places` lists the candidate hosts,
+        and the cluster is created on the first one that has the source.
+        """
         founder, (preview, exact, has_own_log, keys, _, _) = self._find_founder_with_keys(places, wanted)
         self.keys = {name: planned for name, planned in keys.items() if planned.text}
         chosen = _source_of(preview, self._seen.state, founder, has_own_log=has_own_log)
@@ -297,8 +302,8 @@ class Planner:
             omissions=self._pki.omissions,
             is_reinstalled=preview.is_reinstalled,
         )
-        # A different CA shows that an unused cluster has replaced the backed-up one, even if no host has recorded a
-        # history break.
+        # If the CA differs from the one in the backup, an unused cluster is a reinstallation that replaced the
+        # backed-up cluster. This holds even if no host has recorded a data loss (history break).
         in_use = tuple(member for member in members if not (preview.is_reinstalled and state.is_unused(member)))
         plan = self._guarded(plan, state, in_use, ())
         if verdict.newer is not None:
@@ -310,8 +315,8 @@ class Planner:
         return self._preview_others(plan, founder, source.options)
 
     def _guarded(self, plan: ClusterPlan, state: ClusterState, replaced: Members, kept: Members) -> ClusterPlan:
-        """Run the data loss and preflight checks, and return `plan` with the members whose replacement must be
-        confirmed by name. Raises `StartPrevented` if a preflight check fails.
+        """Check `plan` for data loss and run the preflight checks. Return the plan with a list of the members that the
+        operator must confirm by name before they are replaced. Raises `StartPrevented` if a preflight check fails.
         """
         settings = {name: host.settings for name, host in self._seen.hosts.items()}
         for name, host in self._pki.restored.items():
@@ -368,8 +373,10 @@ class Planner:
     # Previews
 
     def _find_founder_with_keys(self, places: Sequence[str], wanted: SourceOptions) -> tuple[str, Preview]:
-        """Select the founding host and plan the encryption keys of all API servers. If a key is missing, retry with the
-        secrets because it may be in an encrypted backup.
+        """Select the host that will bootstrap the new cluster, and plan which encryption keys each API server needs.
+
+        A missing encryption key may be stored in an encrypted backup. If a key is missing, the planning is therefore
+        repeated with the operator's secrets available to that host.
         """
         installed = [member.host for member in self._seen.having(Role.MEMBER, Role.API_SERVER)]
         self._api_servers = keys_of_hosts(self._hosts, self._request, installed)
@@ -394,8 +401,9 @@ class Planner:
         return founder, preview
 
     def _find_founder(self, places: Sequence[str], wanted: SourceOptions) -> tuple[str, Preview]:
-        """Select the first host that has the most recent version of the source. Secrets are sent only if no host can
-        read the source without them.
+        """Select the host that will bootstrap the recovered cluster, which is the first host that has the most recent
+        version of the source. The operator's secrets are sent to a host only if no host can read the source without
+        them.
         """
         answers = self._hosts.attempt(partial(self._preview, wanted=wanted), places)
         previews = {name: answer for name, answer in answers.items() if not isinstance(answer, BackstayError)}
@@ -416,7 +424,9 @@ class Planner:
         return name, self._preview(self._hosts[name], wanted)
 
     def _most_specific(self, problems: Mapping[str, BackstayError]) -> tuple[str, BackstayError]:
-        """Return the most informative error and its host, preferring a host that has the source and can decrypt it."""
+        """Return the most informative error and the host that reported it. Errors from hosts that have the recovery
+        source and can decrypt it are preferred.
+        """
         present = {name: problem for name, problem in problems.items() if not isinstance(problem, _ABSENT)}
         readable = {name: problem for name, problem in present.items() if not isinstance(problem, LOCKED)}
         name, problem = next(iter((readable or present or problems).items()))
@@ -457,7 +467,7 @@ class Planner:
         files = self._hosts[first].call(read_files, self._request_for(first), source) if has_new else ()
         url = plan.join_url if len(others) == 1 and not plan.removed else ""
         if url and needs_tunnel(url, next(iter(others.values())).peer_urls):
-            url = ""  # The join itself queries the cluster before it stops anything.
+            url = ""  # Skip querying the cluster in the preview. The join runs its own query before it stops anything.
 
         serving = keys_of_hosts(self._hosts, self._request, (host.host for host in plan.doing(Action.KEEP)))
 
@@ -497,7 +507,7 @@ def _holders_text(state: ClusterState, source: Source) -> str:
 
 
 def _locked_in(verdict: Verdict) -> list[Source]:
-    """Return the encrypted sources that could change the assessment if they were read."""
+    """Return the recovery sources that could not be decrypted and whose contents might change the diagnosis."""
     match verdict:
         case verdicts.NeedsKey(locked):
             return [locked]
@@ -507,8 +517,10 @@ def _locked_in(verdict: Verdict) -> list[Source]:
 
 
 def _source_of(preview: RecoverPlan, state: ClusterState, founder: str, *, has_own_log: bool) -> Source:
-    """Build a `Source` from the founding host's plan. The result is never marked as a member's own data, so it is not
-    mistaken for the data of a cluster that can keep running.
+    """Describe the data that the first host of the recovered cluster plans to restore, as a `Source`.
+
+    The result is never marked as a member's own data. Otherwise, it could be mistaken for the data of a cluster that
+    can keep running.
     """
     member: MemberState = state.member_on(founder)
     own = state.data_of(member)

@@ -34,10 +34,11 @@ from backstay.verdict.state import MemberState
 
 
 class Preview(NamedTuple):
-    """The founding host's plan and the options that select exactly its source.
+    """The recovery plan of the host that will start the new cluster, and the options that select exactly the same
+    recovery source.
 
-    The paths in the plan are local to that host, so only the host can determine `has_own_log`: whether the source
-    includes its member's WAL.
+    `has_own_log` is true if the source includes the WAL of that host's member. The host has to determine this itself,
+    because the paths in the plan are local to it.
     """
 
     plan: RecoverPlan
@@ -67,10 +68,10 @@ def preview_bootstrap(
     selection: str,
     api_servers: Mapping[str, HostKeys],
 ) -> Preview:
-    """Preview the plan as it will be once the hosts in `seen` have stopped. Raises the same errors as a single-host
-    `recover`.
+    """Preview this host's recovery plan, assuming that the hosts in `seen` have already stopped. Raises the same errors
+    as a single-host `recover`.
 
-    Suggested commands use `member.host` as this host's name, and the options in `selection` to identify the cluster.
+    In suggested commands, this host is called `member.host`, and the options in `selection` identify the cluster.
     """
 
     def command_for(choice: SourceOptions) -> Command:
@@ -132,7 +133,9 @@ def preview_host(
 
 
 def read_files(session: Session, request: Request, source: SourceOptions) -> tuple[CompanionFile, ...]:
-    """Return the certificates and manifests for new hosts, taken from this host, or from `source` if this host is also new."""
+    """Return the certificates and manifests to install on new hosts. They are read from this host, unless it is also
+    new, in which case they are read from `source`.
+    """
     here = this_host(session, request)
     if layout := layout_of(HostFiles(session.host.root), here.discover()):
         return collect(session.host.root, [layout], ())[0].files
@@ -143,20 +146,24 @@ def read_files(session: Session, request: Request, source: SourceOptions) -> tup
 def bootstrap_options(
     request: Request, source: SourceOptions, seen: tuple[Survivor, ...], *, is_preview: bool
 ) -> RecoverOptions:
-    """Return the options equivalent to running `recover --from SOURCE --seen LINE` on this host."""
+    """Return the options for creating the new cluster on this host. They are equivalent to running
+    `recover --from SOURCE --seen LINE`, where each LINE summarises another host's data.
+    """
     return RecoverOptions(
         Path(source.text),
         skip_hash_check=request.skip_hash_check,
         seen=seen,
         is_stopped_first=is_preview,
         keeps_leases=request.keeps_leases,
-        pki=PkiWish.KEEP,  # The planner decides on the CAs for all hosts, and the driver installs the files.
+        # Leave the certificates alone here. The multi-host planner chooses the CAs for all hosts, and the recovery
+        # driver installs the files.
+        pki=PkiWish.KEEP,
     )
 
 
 def refuse_missing_members(facts: RecoverFacts, accounted_for: Collection[str]) -> None:
-    """Raise an error if members on other hosts are running or could bring the old cluster back. Each host in
-    `facts.seen` counts as a vote for this host.
+    """Raise an error if members on other hosts are running or could restart and bring the old cluster back. Each host
+    in `facts.seen` is treated as having agreed that this host bootstraps the new cluster.
     """
     is_pod = facts.etcd.kind is InstallationKind.STATEFULSET
     include = "scale the StatefulSet up to include all members" if is_pod else "add their hosts to --hosts"

@@ -24,8 +24,8 @@ from backstay.verdict.state import MemberState, Source, Status
 
 @dataclass(frozen=True, slots=True)
 class Refusals:
-    """Builds the errors for one command, including suggested commands for its `hosts`. `gone` contains the --gone
-    values as the user typed them.
+    """Builds the errors with which `recover` refuses to act on a set of hosts, including the commands that they
+    suggest. `gone` contains the --gone values as the user typed them.
     """
 
     hosts: Hosts
@@ -34,9 +34,10 @@ class Refusals:
     def of_verdict(
         self, verdict: verdicts.Verdict, seen: Observation, *, has_tried_key: bool = False, is_named: bool = False
     ) -> BackstayError:
-        """Return the error that explains why `recover` takes no action for the assessment `verdict`.
+        """Return the error that explains why `recover` takes no action. `verdict` is its assessment of the cluster.
 
-        Unreadable storage is not reported if the user specified the source, because it cannot affect the result.
+        If the user specified the source, unreadable backup storage cannot affect the result and is therefore not
+        reported.
         """
         depends_on_storages = isinstance(verdict, verdicts.Healthy | verdicts.NoSource) and not is_named
         for host, found in seen.inventories.items():
@@ -90,7 +91,8 @@ class Refusals:
                 return errors.ClusterHealthy(
                     f"{describe(verdict)}, and it already has this data", next_step=f"run `{self.command(Command(''))}`"
                 )
-            case verdicts.NoSource() | verdicts.Bootstrap():  # A bootstrap is refused only if it has no source.
+            # A bootstrap reaches this point only if there is no source to recover from.
+            case verdicts.NoSource() | verdicts.Bootstrap():
                 problems = (f"{host}: {why}" for host, found in seen.inventories.items() for why in found.problems[:3])
                 from_backups = self.command(Command("--from REPO --identity KEYFILE"))
                 return errors.SourceNotFound(

@@ -42,7 +42,9 @@ class Request:
 
     @property
     def has_secrets(self) -> bool:
-        """Whether the request includes secrets that may unlock a backup that a host cannot open by itself."""
+        """Whether the request includes private keys or environment variables, which may let a host open a backup that
+        it cannot open by itself.
+        """
         return bool(self.identities or self.variables)
 
     @property

@@ -88,8 +88,8 @@ def install_pki(session: Session) -> None:
 
 @using_reserve()
 def bootstrap(session: Session, request: Request, seen: tuple[Survivor, ...]) -> Founded:
-    """Create the cluster from the confirmed source. Raises `SourceChanged` if the source has changed, or the same
-    errors as a single-host `recover`.
+    """Create the cluster from the recovery source that the operator confirmed. Raises `SourceChanged` if that source
+    has changed since, and otherwise the same errors as a single-host `recover`.
     """
     journal = current_journal(session)
     source = journal.plan.source
@@ -132,8 +132,8 @@ def join(
     linked: tuple[str, ...],
     serving: Mapping[str, HostKeys],
 ) -> JoinReport:
-    """Join the cluster, using tunnels to the hosts in `linked`, if any. On a new host, `files` are installed first.
-    Raises the same errors as `recover --join`.
+    """Join this host to the cluster. Any hosts listed in `linked` are reached through tunnels. On a new host, the
+    control-plane files in `files` are installed first. Raises the same errors as `recover --join`.
     """
     begun = [own.plan for own in current_journal(session).recoveries(session) if isinstance(own.plan, JoinPlan)]
     with tunnels_to(linked, session, url, begun[-1] if begun else None) as urls:

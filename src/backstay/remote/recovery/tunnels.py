@@ -26,11 +26,11 @@ def offer_etcd(session: Session, request: Request) -> None:
 
 @contextmanager
 def tunnels_to(members: Sequence[str], session: Session, url: str, begun: JoinPlan | None) -> Iterator[tuple[str, ...]]:
-    """Open a tunnel to each of `members` and yield their local URLs, or yield only `url` if there are no members. Runs
-    on the joining host and may raise `HostRefused`.
+    """Open a tunnel to each of `members` and yield the tunnels' local URLs. If there are no members, yield only `url`.
+    This runs on the joining host and may raise `HostRefused`.
 
-    `begun` is the plan of an interrupted join, if there is one. Its URLs are recorded in the plan, so the same ports
-    are used again.
+    When an interrupted join is resumed, `begun` is its plan. That plan already records the tunnel URLs, so the tunnels
+    are reopened on the same ports.
     """
     if not members:
         yield (url,)

@@ -133,10 +133,11 @@ def open_statefulset(target: Target, environment: Mapping[str, str]) -> Iterator
 def connect(
     target: Target, statefulset: StatefulSet, caller: Caller, *, is_recovery: bool, needs_volumes: bool = True
 ) -> Iterator[Volumes]:
-    """Start a Job for each volume and yield the sessions. The Jobs are deleted when the `with` block exits.
+    """Start a Job for each of the StatefulSet's volumes, and yield the sessions with those Jobs. The Jobs are deleted
+    when the `with` block exits. If `needs_volumes` is false, the Jobs only communicate with the members.
 
-    A pod that cannot be examined by a Job is reported as unreachable. During a recovery, errors such as `Usage` and
-    `LayoutUnsupported` are raised instead. If `needs_volumes` is false, the Jobs only communicate with the members.
+    If a Job cannot examine a pod, the pod is normally reported as unreachable. During a recovery, an error such as
+    `Usage` or `LayoutUnsupported` is raised instead.
     """
     try:
         cronjob = find_cronjob(statefulset)

@@ -119,7 +119,8 @@ def _diagnose_in_jobs(
     diagnosis = with_stalls(diagnosis, partial(_inspect_pod_command, volumes), skipped)
     if diagnosis.cause in (NONE, *_TASKS) or diagnosis.next_command:
         return diagnosis
-    # There is no specific remedy, so mark the fault as a symptom to display the fact sheet.
+    # There is no specific remedy to suggest. Mark the fault as a symptom, which makes doctor display the collected
+    # facts (the fact sheet).
     return replace(diagnosis, fault=Fault(link=Link.PROCESS, role=Role.SYMPTOM))
 
 
@@ -175,8 +176,10 @@ def _with_log(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
 
 
 def _inspect_pod_command(volumes: Volumes, row: HostDiagnosis, diagnosed: DiagnosedCause) -> str:
-    """Return a `kubectl describe pod` command, which shows the pod's limits, node and PVC. The pod's log is already in
-    the fact sheet. Returns "" if the cause is client requests or is unknown.
+    """Return a `kubectl describe pod` command, which shows the pod's limits, node and PVC. A command for the pod's log
+    is not needed, because the log is already among the observations that `doctor` prints.
+
+    Returns "" if the problem is caused by client requests or its cause is unknown.
     """
     if diagnosed.cause in (Cause.REQUESTS, Cause.UNKNOWN):
         return ""
@@ -201,7 +204,8 @@ def _for_pod(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
         row = replace(row, decision=_task_for_pod(row), next_command="")
     remedy = row.decision or f"run `{row.next_command}`"
     findings = (replace(found, remedy=remedy) if found.severity is Severity.ERROR else found for found in row.findings)
-    # A pod may be missing only because the previous pod is not ready, so a missing pod does not block a recovery.
+    # Do not treat a missing pod as an obstacle to recovery. The StatefulSet may only be waiting for the previous pod to
+    # become ready before it creates this one.
     seen = row.seen and replace(row.seen, obstacle=row.cause if row.cause in _TASKS and not row.seen.serves else "")
     return replace(
         row,
@@ -214,8 +218,10 @@ def _for_pod(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
 
 
 def _task_for_pod(row: HostDiagnosis) -> str:
-    """Return the advice for a failing pod. Only Kubernetes can explain why a pod with intact data is not running, so
-    the default advice points to the fact sheet.
+    """Return the advice for a failing pod.
+
+    If a pod's data is intact, only Kubernetes can explain why the pod is not running. The default advice therefore
+    refers to the items that `doctor` highlights in its fact sheet.
     """
     is_whole = row.seen is not None and row.seen.data is Data.WHOLE
     intact = f". The data of {row.host} is intact, so do not delete its PVC" if is_whole else ""

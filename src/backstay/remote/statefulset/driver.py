@@ -108,7 +108,9 @@ class StatefulSetDriver(Driver):
         requests. For example, Bitnami's script does this on pod 0 after setting the password.
         """
         with contextlib.suppress(*_DURING_RESTART):
-            return step()  # The first attempt may take longer than the retry timeout, so it is not counted against it.
+            # The retry timeout starts after the first attempt, because that attempt alone may take longer than the
+            # timeout.
+            return step()
         return retry(step, SystemClock(), on=_DURING_RESTART, timeout=ANSWER_SECONDS, interval=POLL_SECONDS)
 
     def _next_problem(self, plan: ClusterPlan, unrouted: str) -> str:

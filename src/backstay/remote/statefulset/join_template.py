@@ -92,8 +92,9 @@ class JoinTemplate:
         self._change(self._reverting)
 
     def release(self) -> tuple[str, ...]:
-        """Finish the replacement and return the pods that a rolling update would delete. If there are any, the
-        updateStrategy remains OnDelete.
+        """Finish replacing the pod by restoring the StatefulSet's original updateStrategy.
+
+        If a rolling update would then delete any pods, the strategy is left as OnDelete and those pods are returned.
         """
         strategy = _strategy_of(self._set.read())
         manifest = self._change(self._releasing)
@@ -131,7 +132,8 @@ class JoinTemplate:
         strategy = _strategy_of(manifest)
         if not self._outdated(manifest) or strategy["type"] == _ON_DELETE["type"]:
             return {"metadata": {"annotations": {REPLACING: None}}, "spec": {"updateStrategy": strategy}}
-        # Keep the original strategy in the annotation so that it is restored when the last outdated pod is replaced.
+        # Some pods are still outdated. Keep the original update strategy in the annotation, so that it can be restored
+        # once the last of them has been replaced.
         return {"metadata": {"annotations": {REPLACING: json.dumps({"strategy": strategy})}}, "spec": {}}
 
     def _outdated(self, manifest: JsonObject) -> tuple[str, ...]:
@@ -177,7 +179,8 @@ def _note_of(manifest: JsonObject) -> JsonObject:
 def _strategy_of(manifest: JsonObject) -> JsonObject:
     """Return the updateStrategy that was in effect before the replacement."""
     present = mapping(manifest, "spec", "updateStrategy") or {"type": "RollingUpdate"}
-    # The replacement has not started, or an operator has since changed the strategy.
+    # The replacement switches to OnDelete. Any other strategy means that it has not started, or that an operator has
+    # since changed the strategy.
     if present["type"] != _ON_DELETE["type"]:
         return present
     return mapping(_note_of(manifest), "strategy") or present

@@ -1,6 +1,8 @@
-"""Terminates a volume's Job when its session ends, even if the administrator's machine has failed.
+"""Ends the Kubernetes Job that accesses a volume when backstay's session in that Job ends, even if the administrator's
+machine has failed.
 
-The session is not the Job's main process, because the main process's output would be written to the cluster's logs.
+The Job's main process only waits for the session to end. The session runs as a separate process, because the output of
+the main process is written to the cluster's logs.
 """
 
 import fcntl

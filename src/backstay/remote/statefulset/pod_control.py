@@ -30,8 +30,8 @@ _OVERTAKEN = (404, 409)
 class PodControl:
     """Stops and starts the pods of a StatefulSet.
 
-    `held` contains the pods that must not run. `nodes` maps each pod to the node on which its Job has attached the
-    volume.
+    `held` contains the pods that must stay stopped. `nodes` maps each pod to the node on which backstay's Job for that
+    pod has attached the pod's volume.
     """
 
     def __init__(self, statefulset: StatefulSet, image: str, clock: Clock) -> None:

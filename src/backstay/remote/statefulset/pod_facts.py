@@ -32,8 +32,8 @@ _METRICS_SECONDS = 5.0
 
 
 def pod_cells(statefulset: StatefulSet, name: str, member: Vitals | None, now: float) -> list[Cell]:
-    """Return the fact sheet cells that describe the pod's status. If etcd is healthy, `member` contains the last hour
-    of the pod's log.
+    """Return the cells that describe the pod's status in doctor's fact sheet (its table of raw observations). If etcd
+    is healthy, the last hour of the pod's log is taken from `member`.
     """
     pod = statefulset.pod(name)
     status = statefulset.status_in(pod)
@@ -60,8 +60,8 @@ def data_cell(statefulset: StatefulSet, name: str) -> list[Cell]:
 def ends_with_pod(statefulset: StatefulSet, name: str) -> bool:
     """Check whether etcd's data is on ephemeral storage that is deleted with the pod.
 
-    Returns False if the pod has a PVC and also reads settings from `envFrom` or a configuration file. Such settings are
-    not visible in the template and may place the data on that PVC.
+    Settings from `envFrom` or a configuration file are not visible in the pod template, and may place the data on a
+    PVC. The result is therefore False for a pod that has both such settings and a PVC.
     """
     has_other_settings = "envFrom" in statefulset.container or "config-file" in _flags(statefulset)
     if has_other_settings and statefulset.claims_of(name):

@@ -56,7 +56,9 @@ def row_from_status(name: str, volumes: Volumes, now: float) -> HostDiagnosis:
 
 
 def with_lost_data(rows: Sequence[HostDiagnosis], volumes: Volumes) -> list[HostDiagnosis]:
-    """Mark the pods that lost their ephemeral data when they were recreated, provided that a majority of the pods is ready."""
+    """Update the diagnosis of each pod that lost its data because it was recreated with ephemeral storage. The loss is
+    only reported here if a majority of the pods are ready.
+    """
     statefulset = volumes.statefulset
     lost = pods_without_data(statefulset)
     replaceable = pod_to_replace(statefulset)

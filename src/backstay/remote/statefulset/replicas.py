@@ -34,13 +34,15 @@ def without_pods(target: Target, statefulset: StatefulSet) -> ClusterDiagnosis:
 
 
 def with_missing_replicas(diagnosis: ClusterDiagnosis, target: Target, statefulset: StatefulSet) -> ClusterDiagnosis:
-    """Override `diagnosis` if some members have no pod. Missing pods take priority because `recover` also needs all volumes."""
+    """Replace `diagnosis` if some etcd members have no pod. This problem takes priority over others because `recover`
+    cannot run without the volumes of all members either.
+    """
     rows = diagnosis.hosts
     serving = [row for row in rows if row.state == SERVES]
     lists = [row.seen.lists for row in serving or rows if row.seen is not None and row.seen.lists]
     if not lists:
         return _with_left_claims(diagnosis, target, statefulset)
-    # Use the shortest list, because a stopped member may not know that another member was removed.
+    # Use the shortest member list, because a stopped member may still list a member that has since been removed.
     members = min(lists, key=len)
     if len(members) <= len(rows):
         return diagnosis
@@ -65,8 +67,10 @@ def with_missing_replicas(diagnosis: ClusterDiagnosis, target: Target, statefuls
 
 
 def _with_left_claims(diagnosis: ClusterDiagnosis, target: Target, statefulset: StatefulSet) -> ClusterDiagnosis:
-    """Suggest scaling up if the cluster is down and PVCs exist for additional pods. The advice is conditional because
-    PVCs also remain after members are removed properly.
+    """Suggest scaling up the StatefulSet if the cluster is down and there are PVCs for more pods than it currently has.
+
+    The advice tells the operator to do so only if the missing pods are still etcd members, because a PVC also remains
+    after its member has been removed properly.
     """
     rows = diagnosis.hosts
     if diagnosis.severity is not Severity.ERROR or any(row.state == SERVES for row in rows):

@@ -1,4 +1,6 @@
-"""Runs in a volume's Job and sets it up so that the other remote functions can treat it as a host."""
+"""Runs inside the Job that mounts an etcd pod's volume. It prepares the Job so that the other remote functions can
+treat the volume as a host.
+"""
 
 import contextlib
 import json
@@ -121,7 +123,8 @@ def _flags(pod: PodDescription, variables: Mapping[str, str]) -> dict[str, str]:
         if words is None:
             words = list(pod.words) if pod.words and pod.words[0].startswith("-") else []
         typed = etcd_flags.of_words(command_lines.expand_variables(words, variables))
-        # Expand again with a placeholder for each unknown environment variable, to detect the flags that depend on one.
+        # Expand the command line again, this time with a placeholder for each unknown environment variable. A flag
+        # whose value differs between the two results depends on such a variable.
         marked = etcd_flags.of_words(command_lines.expand_variables(words, _with_placeholders(words, variables)))
     except ValueError as problem:
         raise _unsupported(str(problem)) from problem
@@ -169,11 +172,13 @@ def _with_credentials(session: Session, etcd: Installation, password: str) -> di
 
 
 def _require_reachable(session: Session, etcd: Installation, peer_urls: tuple[str, ...]) -> None:
-    """Raise `HostUnreachable` if etcd is running but cannot be reached, so that an etcd behind a NetworkPolicy is not
-    mistaken for one that is down.
+    """Raise `HostUnreachable` if etcd is running but cannot be reached. Otherwise, an etcd behind a NetworkPolicy would
+    be mistaken for one that is down.
 
-    etcd opens its ports before its database, so a locked database implies that it is listening. Bitnami's latest script
-    accepts only local clients until there is quorum; in that case, the peer port shows that etcd is not serving.
+    etcd opens its ports before it opens its database. If the database is locked, etcd must therefore be listening.
+
+    Bitnami's latest startup script is a special case, because it accepts only local clients until there is quorum. The
+    peer port is then used to confirm that etcd is not serving requests.
     """
     assert etcd.data_dir is not None
     database = etcd.data_dir / "member/snap/db"

@@ -116,8 +116,9 @@ class StatefulSet:
         return [volume["name"] for volume in mappings(self.template, "spec", "volumes") if "hostPath" in volume]
 
     def count_claimed_pods(self) -> int:
-        """Return the number of pods that are assumed to have PVCs. This is the replica count, plus each following pod
-        whose PVCs were left behind by a scale-down.
+        """Return the number of the StatefulSet's pods that are assumed to have PVCs. This includes all current
+        replicas. A scale-down can leave PVCs behind, so the next ordinals are counted too, up to the first one without
+        PVCs.
         """
         count = self.replicas
         while self.left_claims(self._pod_name(count)):

@@ -1,10 +1,12 @@
-"""Reads and writes archive batches: data files of class `log` that each contain a few seconds of key-value records. The
-archiver writes one every few seconds.
+"""Reads and writes the batches of the change archive. A batch is a data file of class `log` that contains a few seconds
+of key-value records, and the archiver writes one every few seconds.
 
-The first batch starts at the revision of the backup that it follows. Each later batch starts where the previous one
-ends, and its `before` field is the SHA-256 in the previous batch's name. Batches are not listed in any manifest, so
-they are authenticated by their signed metadata (`Notes`). `open_batch` verifies the metadata, and `require_content`
-verifies the records.
+Batches form a chain. The first batch starts at the revision of the backup that it follows. Each later batch starts
+where the previous one ends, and links to it by storing the SHA-256 from the previous batch's name in its `before`
+field.
+
+Batches are not listed in any manifest, so each has its own signed metadata (`Notes`) to authenticate it. `open_batch`
+verifies the metadata, and `require_content` verifies the records.
 """
 
 import hashlib
@@ -26,11 +28,15 @@ lazy from backstay.blobs.wrappers.prefetch import ahead
 lazy from backstay.repository.run.writer import RunFacts, WrittenRun, write_log
 
 _WINDOW_BYTES = 256 << 10
-"""The read window per archive batch, kept small because a restore reads a whole day's batches at the same time."""
+"""The number of bytes to read from an archive batch at a time. It is small because a restore reads a whole day's
+batches simultaneously.
+"""
 
 
 class Batch(NamedTuple):
-    """An open archive batch. `sha256` is the hash in its name, which the next batch refers to."""
+    """An open batch (one file of the change archive). `sha256` is the hash in its file name. The next batch uses this
+    hash to refer to it.
+    """
 
     reader: RunReader
     notes: Notes
@@ -42,7 +48,9 @@ class Batch(NamedTuple):
 
 
 class Sealing(NamedTuple):
-    """The keys that encrypt and sign a host's data files. `epoch` is None for an unencrypted repository."""
+    """The keys with which a host encrypts and signs its data files. `epoch` is the encryption key, or None if the
+    repository is unencrypted.
+    """
 
     repository: str
     epoch: EpochKey | None
@@ -76,8 +84,8 @@ def open_batch(
     keys: Keys | None = None,
     is_named: bool = False,
 ) -> Batch:
-    """Open the archive batch `name` in `repository`, reading from `store` if given. `is_named` indicates whether a
-    manifest lists this file.
+    """Open the archive batch `name` in `repository`, reading from `store` if given. Set `is_named` if a backup manifest
+    lists this file, in which case the manifest's signature authenticates it.
 
     Raises `SignatureWrong`, `ObjectMissing`, `ObjectDamaged` or `KeyUnavailable`.
     """

@@ -45,8 +45,8 @@ def read_chains(
     index: BatchIndex,
     is_trusted: Callable[[Batch], bool],
 ) -> list[Chain]:
-    """Open the archive batches in `stored` and return the chains that they form after the backup `point`, which is at
-    `revision`.
+    """Open the archive batches in `stored` and link them into chains of consecutive batches. The chains start from the
+    backup `point`, whose revision is `revision`.
 
     See `chains_of` for the order of the result. Storage errors are propagated.
     """
@@ -82,8 +82,8 @@ def checked_batch(repository: Repository, point: Manifest, blob: Blob) -> Batch 
         if batch.notes.root != point.sequence or batch.notes.is_complete:
             raise damaged(blob.name, f"it does not continue from backup {point.id}")
         writer = repository.trust.writer(batch.notes.writer)
-        # A batch signed by a revoked key can be authenticated only by the hash in its name. For small batches, the
-        # check needs no extra request.
+        # Check the batch against the hash in its name if its signing key has been revoked, because that hash is then
+        # the only way to authenticate it. Small batches are already in memory, so they are always checked.
         if batch.reader.is_in_memory or writer is None or writer.revoked is not None:
             batch.reader.require_name()
     except UNREADABLE as problem:
@@ -92,11 +92,11 @@ def checked_batch(repository: Repository, point: Manifest, blob: Blob) -> Batch 
 
 
 def chains_of(batches: Sequence[Batch], revision: int, problem: errors.BackstayError | None = None) -> list[Chain]:
-    """Return every chain that starts at `revision`, with the most recently written last, or a single empty chain if
-    there are none.
+    """Return every chain of archive batches that starts at `revision`. The most recently written chain is last. If
+    there are no chains, return a single empty chain.
 
-    `problem` is the error from a batch that could not be opened. It is attached to every chain because the batch could
-    belong to any of them.
+    `problem` is the error from a batch that could not be opened. That batch could belong to any chain, so the error is
+    attached to all of them.
     """
     by_hash = {batch.sha256: batch for batch in batches}
     problem = problem or _swapped(by_hash)
@@ -121,8 +121,10 @@ def chains_of(batches: Sequence[Batch], revision: int, problem: errors.BackstayE
 
 
 def _recency(path: Sequence[Batch]) -> tuple[int, int, int]:
-    """Return the sort key for a branch of a forked chain. Time takes priority because a reverted etcd may not have
-    reached its old revision yet.
+    """Return a sort key that orders the branches of a forked change archive from oldest to newest.
+
+    Time takes priority over revision. After etcd has been reverted, the newer branch may still have a lower revision
+    than the older one.
     """
     last_second = next((batch.notes.seconds[-1][0] for batch in reversed(path) if batch.notes.seconds), 0)
     return last_second, path[-1].notes.end, len(path)

@@ -1,12 +1,13 @@
-"""A local, encrypted cache for the results of `last_changes.py`, so that each day's archive batches are decoded only
-once.
+"""A local, encrypted cache of the last change to each key in the change archive (see `last_changes.py`), so that each
+day's batches are decoded only once.
 
-Each entry covers a prefix of a batch chain. Its name is derived from the name of the last batch, whose hash covers the
-whole chain. Its encryption key is derived from the daily keys of all those batches, so reading or forging an entry
-requires the same keys as reading the batches. An entry that cannot be decrypted is treated as missing.
+Each cache entry covers a chain of batches from the first batch up to a particular one. The entry's name is derived from
+the name of that last batch, whose hash covers the whole chain. The entry's encryption key is derived from the daily
+keys of all the batches, so reading or forging an entry requires the same keys as reading the batches. An entry that
+cannot be decrypted is treated as missing.
 
-The cache avoids only decryption and decompression: callers still verify every stored batch against the SHA-256 in its
-name.
+The cache saves only the decryption and decompression. Callers still verify every stored batch against the SHA-256 in
+its name.
 """
 
 import hashlib
@@ -27,8 +28,8 @@ from backstay.repository.compression import pack, unpack
 
 _LIMIT_BYTES = 256 << 20
 _BATCHES_PER_ENTRY = 256
-"""The number of batches per retained cache entry, chosen so that a week of changes fits in the cache and every restore
-point has an entry nearby.
+"""The interval, in archive batches, at which cache entries are kept. It is large enough for a week of changes to fit in
+the cache, and small enough for every restore point to have an entry nearby.
 """
 _NONCE_BYTES = 12
 _KEY_BYTES = 32
@@ -39,8 +40,10 @@ entries are ignored.
 
 
 class CachedChanges(NamedTuple):
-    """The latest change to each key in the first `batches` batches of a chain, stored as frames with their record
-    counts and a list of deleted keys.
+    """The cached result of reading a chain of archive batches: the latest change to each key.
+
+    `batches` is the number of batches covered, counted from the start of the chain. The changes are stored as frames,
+    each with its record count, plus a list of deleted keys.
     """
 
     batches: int
@@ -57,7 +60,7 @@ class ChangesCache:
         self._files = BlockFiles(directory, _LIMIT_BYTES, "`state_dir` in backstay.toml")
 
     def longest(self, chain: Sequence[Batch]) -> CachedChanges | None:
-        """Return the entry that covers the most batches at the start of `chain`, or None if there is none."""
+        """Return the cache entry that covers the longest prefix of the batches in `chain`, or None if no prefix is cached."""
         for count in range(len(chain), 0, -1):
             sealed = self._files.read(_name(chain[count - 1]))
             if sealed is None or len(sealed) < _NONCE_BYTES:
@@ -71,7 +74,9 @@ class ChangesCache:
         return None
 
     def add(self, chain: Sequence[Batch], entry: CachedChanges) -> None:
-        """Store an entry that covers all of `chain`, and remove the recent entries that it supersedes."""
+        """Cache the combined changes of all archive batches in `chain`, and remove the recent cache entries that this
+        makes redundant.
+        """
         packed = entry._replace(frames=[(pack(frame), items) for frame, items in entry.frames])
         nonce = os.urandom(_NONCE_BYTES)
         self._files.write(_name(chain[-1]), nonce + _cipher(chain).encrypt(nonce, msgspec.msgpack.encode(packed), None))

@@ -1,8 +1,9 @@
-"""Finds the archive batches that no restore point needs, even if the deletion of a backup is later undone.
+"""Finds the archive batches that are safe to delete because no restore point needs them, even if the deletion of a
+backup is later undone. Pruning deletes these batches, and copying a repository skips them.
 
-Pruning deletes these batches, and copying a repository skips them. All batches that follow the same backup are kept or
-deleted together, because a chain is useless without its first batches even if they are empty. A batch is therefore
-never considered garbage merely because it is corrupt or its key is untrusted.
+The batches that follow a backup form a chain, which is useless without its first batches, even if those are empty. A
+chain is therefore kept or deleted as a whole. A batch is never deleted merely because it is corrupt or its key is
+untrusted.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -22,10 +23,12 @@ _CLOCKS_DIFFER = timedelta(days=2)
 def garbage_batches(
     repository: Repository, catalogue: Catalogue, stored: Sequence[Blob], candidates: Sequence[Blob]
 ) -> dict[str, list[Blob]]:
-    """Return the unneeded archive batches among `candidates`, keyed by the ID of the backup that they follow.
+    """Return the archive batches in `candidates` that are no longer needed, grouped by the ID of the backup that they
+    follow.
 
-    `stored` lists the objects under `runs/` and may also include the manifests. Without a private key, a batch can be
-    identified as unneeded only if its backup's revision history has been pruned.
+    `stored` lists the repository's objects under `runs/` and may also include the manifests. Without a private key, the
+    only batches that can be recognised as unneeded are those that follow a backup whose revision history has been
+    pruned.
     """
     archive = ArchiveReader(repository, catalogue.points, stored)
     found: dict[str, list[Blob]] = {}
@@ -43,22 +46,23 @@ def _garbage_of(
     states, sizes = lineage.states, archive.sizes(lineage.id)
     points = {point.sequence: point for point in states.points}
     signed = {manifest.sequence: manifest for manifest in lineage.manifests}
-    # A manifest that expires a backup is not enough to delete its batches, because the expiry may be undone or may come
-    # from an attacker. Only the absence of the backup's data files is conclusive.
+    # Keep the batches of a backup that is only marked as expired, because the mark may be undone or may have been
+    # written by an attacker. A backup is certainly gone only once its data files have been deleted.
     kept = {point.sequence for point in (*states.points, *states.expired, *still_readable(states, sizes))}
     with_history = {root for root in kept if root not in states.history_swept or has_history(signed[root], sizes)}
     evidence = {manifest.sequence for manifest in lineage.ignored}
 
     @cache
     def is_needed(root: int) -> bool:
-        # A sequence number above `lineage.last` belongs to a backup that is newer than this catalogue.
+        # A sequence number above `lineage.last` belongs to a backup that was taken after the catalogue was read, so
+        # keep its batches.
         if root > lineage.last or root in evidence:
             return True
         return root in with_history and (root not in points or archive.needs_batches(points[root]))
 
     def is_before_all(batch: Blob) -> bool:
-        """Check whether a batch is days older than every backup that still has its revision history, according to both
-        its name and its storage timestamp.
+        """Check whether an archive batch is days older than all backups that still have their revision history. Both
+        the date in the batch's name and its modification time in storage must show this.
         """
         day = object_names.run_day(batch.name)
         return (

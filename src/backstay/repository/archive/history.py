@@ -15,7 +15,7 @@ lazy from backstay.repository.points.merge import CompactionRule, everything
 
 
 class Archived(NamedTuple):
-    """The archive batches that follow the previous backup, covering at least up to the new backup's revision."""
+    """The archive batches that cover the period from the previous backup up to at least the revision of the new backup."""
 
     batches: Iterable[Batch]
     """The archive batches. The iterable must support repeated iteration."""
@@ -27,8 +27,8 @@ class Archived(NamedTuple):
                 yield from (record for record in batch.reader.records() if start < record.main <= end)
 
     def notes(self, lineage: str, root: int, start: int, end: int, records: int) -> Notes:
-        """Return the signed metadata for a backup that contains all `records` of this revision range. It combines the
-        timestamps and leases from the archive batches.
+        """Build the signed metadata for a backup that contains every record in this revision range. `records` is the
+        number of those records. The timestamps and leases are collected from the archive batches.
         """
         own = [batch.notes for batch in self.batches if batch.notes.start <= end]
         # Keep the timestamps in recorded order, because the host's clock may have been set back.
@@ -38,13 +38,15 @@ class Archived(NamedTuple):
 
 
 def is_same_history(archived: Iterable[StoredRecord], rule: CompactionRule, wanted: str) -> bool:
-    """Check whether compacting `archived`, which must be sorted by key, leaves exactly the records with the digest `wanted`."""
+    """Check whether the archived records match the expected data: after compaction, their digest must equal `wanted`.
+    The records must be sorted by key.
+    """
     return digest_of(everything(archived, rule, frozenset())) == wanted
 
 
 def without_state(archived: Iterable[StoredRecord], rule: CompactionRule) -> Iterator[StoredRecord]:
-    """Yield the records that are not part of the backup's current state: each key's older records, and its newest
-    record if compaction removed it.
+    """Yield the records that belong in the backup's revision history rather than its current data. These are all
+    records of a key except the newest, and also the newest if compaction has removed it.
     """
     newest: StoredRecord | None = None
     for record in archived:

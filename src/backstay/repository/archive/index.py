@@ -31,14 +31,15 @@ UNREADABLE = (*DAMAGE, errors.KeyUnavailable)
 _SAMPLE = 16
 _SMALL_BYTES = 64 << 10
 _FOLLOWERS = 3
-"""The number of batch chains that may be growing at the same time."""
+"""The number of archivers that are assumed to be writing at the same time, each to its own chain of archive batches."""
 _LOG = f"/{ObjectClass.LOG.label}/"
 
 
 class IntactEnd(NamedTuple):
-    """The point at which the intact archive batches after a backup end. `second` is the last timestamp in those
-    batches, and `broken` is the number of the first missing or corrupt batch. Each field is 0 if there is no such
-    value.
+    """The point up to which the change archive after a backup is intact.
+
+    `second` is the last timestamp in the intact batches, or 0 if there is none. `broken` is the number of the first
+    missing or corrupt batch, or 0 if there is none.
     """
 
     second: int
@@ -83,7 +84,8 @@ class BatchIndex:
         """Return the archive batches that follow the backup `point`. `until` is the time at which they are expected to
         end.
 
-        Unreadable date-named batches from that period are included because they may belong to this backup.
+        If a batch is named by date and cannot be read, it is unknown which backup it follows. Such batches are included
+        if their date falls between the backup and `until`.
         """
         found = [blob for _, blob in self._numbered.get(point.sequence, ())]
         first, last = _day(point.time), _day(until)
@@ -96,20 +98,22 @@ class BatchIndex:
         return found
 
     def dated(self, sha256: str) -> Blob | None:
-        """Return the date-named batch with this hash in its name, regardless of its date, or None."""
+        """Look up an archive batch by the hash in its name, or return None. This covers only batches with old-style
+        names, which contain a date, and finds them whatever that date is.
+        """
         return self._by_hash.get(sha256)
 
     def last_of(self, point: Manifest) -> list[Blob]:
-        """Return the highest-numbered batches after the backup `point`. Date-named batches are ignored because they
-        have no number.
+        """Return the last archive batches after the backup `point`, which are those with the highest number. Batches
+        whose names contain a date instead of a number are ignored.
         """
         own = self._numbered.get(point.sequence, ())
         highest = max((parts.number for parts, _ in own), default=0)
         return [blob for parts, blob in own if parts.number == highest]
 
     def last_second(self, point: Manifest) -> int | None:
-        """Return the timestamp in the name of the last batch after the backup `point`, even if it follows a gap, or
-        None if no batch name refers to that backup.
+        """Return the time of the last archive batch that follows the backup `point`, taken from the batch's file name.
+        Batches after a gap in the archive count too. Return None if no file name refers to that backup.
         """
         seconds = {parts.number: parts.second for parts, _ in self._numbered.get(point.sequence, ()) if parts.second}
         if not seconds:
@@ -122,8 +126,8 @@ class BatchIndex:
         return len({parts.number for parts, _ in own}) < len(own)
 
     def abandoned_second(self, point: Manifest) -> int | None:
-        """Return the last timestamp of the most recently abandoned branch after the backup `point`, or None if the
-        chain has not forked.
+        """Return the last timestamp in the most recently abandoned branch of the archive batches after the backup
+        `point`. Return None if the chain of batches has not forked into branches.
         """
         if not self.is_forked(point):
             return None
@@ -131,10 +135,10 @@ class BatchIndex:
         return max((second for (second, number), (_, later) in pairwise(by_time) if later <= number), default=None)
 
     def busy_roots(self) -> set[int]:
-        """Return the sequence numbers of the backups after which archivers may currently be writing batches.
+        """Return the sequence numbers of the backups to which archivers may still be adding archive batches.
 
-        An archiver may be continuing from a backup that is a day older than the backups of other hosts, even if those
-        hosts use the same signing key.
+        This is not always the newest backup. An archiver may be continuing from a backup that is a day older than the
+        backups of other hosts, even if those hosts use the same signing key.
         """
         seconds = {root: max(parts.second for parts, _ in own) for root, own in self._numbered.items()}
         found = {*nlargest(_FOLLOWERS, seconds), *nlargest(_FOLLOWERS, seconds, key=seconds.__getitem__)}
@@ -142,8 +146,8 @@ class BatchIndex:
         return found | set(nlargest(_FOLLOWERS, {link.root for link in last_day if link is not None}))
 
     def intact_end(self, point: Manifest) -> IntactEnd | None:
-        """Find the end of the intact chain after the backup `point` without using a private key. Returns None if no
-        batch name refers to that backup.
+        """Find the point up to which the archive batches after the backup `point` are intact. This does not need a
+        private key. Returns None if no batch is named after that backup.
         """
         own = self._numbered.get(point.sequence, ())
         if not own:
@@ -153,7 +157,8 @@ class BatchIndex:
         )
         seconds = {parts.number: parts.second for (parts, _), call in zip(own, calls, strict=True) if call()}
         numbers = [parts.number for parts, _ in own]
-        # A chain that was being written during an upgrade starts with date-named batches.
+        # Version 0.2 named batches by date instead of by number. If backstay was upgraded in the middle of a chain, the
+        # numbered batches may therefore not start at 1.
         number, second = min(numbers) if self._days and point.sequence == min(self._numbered) else 1, 0
         is_forked = self.is_forked(point)
         while number in seconds:
@@ -163,14 +168,14 @@ class BatchIndex:
 
     @property
     def dated_arrival(self) -> datetime | None:
-        """The time at which the storage received the last date-named batch. This is not authenticated, but it is all
-        that is available without a private key.
+        """The latest upload time among the archive batches that are named by date, as reported by the storage. This
+        time is not authenticated, but no other is available without a private key.
         """
         return max((blob.modified for blobs in self._days.values() for blob in blobs), default=None)
 
     def links_of(self, batches: Sequence[Blob]) -> dict[str, Link | None]:
-        """Return each batch's link to its backup, keyed by batch name. The value is None for a date-named batch that
-        cannot be read.
+        """Return the backup that each archive batch follows, as a `Link` keyed by batch name. A batch that is named by
+        date has to be read to find this out, and its value is None if it cannot be read.
         """
         found = {blob.name: Link(parts.root) for blob in batches if (parts := object_names.parse_batch(blob.name))}
         unread = [blob for blob in batches if blob.name not in found and blob.name not in self._links]
@@ -189,8 +194,8 @@ class BatchIndex:
 
     @cached_property
     def _samples(self) -> dict[str, set[Link | None]]:
-        """The backup links of a sample of each day's batches. Batch names start with random digits, so the first few
-        are a representative sample.
+        """For each day, the backups that a sample of that day's archive batches follow. Batch names start with random
+        digits, so the first few batches of a day are a representative sample.
         """
         return {day: set(self.links_of(blobs[:_SAMPLE]).values()) for day, blobs in self._days.items()}
 

@@ -1,10 +1,11 @@
-"""Computes the last change to each key in the archive batches after a backup, which is all that a later restore point
-needs from those batches.
+"""Reduces the archive batches after a backup to the last change of each key. A later restore point does not need any
+other changes from those batches.
 
-A day of changes may have millions of records but few distinct keys, so each batch is read once and hashed at the same
-time. The result replaces hundreds of batches and also lists the keys that they delete. If no result is available,
-callers merge the batches instead. `changes_cache.py` caches results on the host so that only later batches have to be
-decoded.
+A day of changes may have millions of records but few distinct keys, so one result can replace hundreds of batches. It
+also lists the keys that they delete. Each batch is read only once and is hashed in the same pass.
+
+If no result is available, callers merge the batches instead. `changes_cache.py` caches results on the host so that only
+later batches have to be decoded.
 """
 
 from bisect import bisect_right
@@ -33,11 +34,13 @@ _LEAST_READERS = 2
 _MOST_READERS = 6
 """The maximum number of threads that read and decode archive batches. Each thread keeps two batches in memory."""
 _LEFT_OUT = 8
-"""The number of most recent batches that are excluded from the result. This allows the same result to be reused for a
-restore to just before a recent incident.
+"""The number of most recent archive batches to exclude when the changes are combined. The combined result can then be
+reused for a restore to just before a recent incident.
 """
 _MOST_MERGED = 24
-"""The maximum number of archive batches that are merged individually."""
+"""The maximum number of archive batches that are merged one by one. With more batches, the last change to each key is
+computed first if possible.
+"""
 _MOST_KEPT = 2
 _WORTH_CACHING_BYTES = 128 << 20
 """A result is cached if at least this many bytes had to be unpacked for it."""
@@ -45,8 +48,10 @@ _WORTH_CACHING_BYTES = 128 << 20
 
 @dataclass(frozen=True, eq=False)
 class LastChanges:
-    """The combined changes of several archive batches. `run` contains the last record of each key, and `deleted` lists
-    the deleted keys with the revision of their last deletion.
+    """The net result of several consecutive files (batches) of the change archive.
+
+    `run` contains the latest record of each key. `deleted` lists each deleted key with the revision at which it was
+    last deleted.
     """
 
     batches: Sequence[str]
@@ -55,10 +60,12 @@ class LastChanges:
 
 
 _known: WeakKeyDictionary[RunReader, deque[LastChanges | None]] = WeakKeyDictionary()
-"""The most recent results for each open batch chain, keyed by its first batch. None marks an attempt that was abandoned."""
+"""A cache of the most recent `last_changes` results for each open chain of archive batches, keyed by the chain's first
+batch. None means that an attempt to compute a result was abandoned.
+"""
 _in_use: WeakValueDictionary[str, LastChanges] = WeakValueDictionary()
-"""The results keyed by the name of their last batch, whose hash covers the whole chain. This allows reuse when a
-command opens a repository twice.
+"""The cached results, keyed by the name of the last batch that each one includes. That name contains a hash that
+identifies the whole chain of batches, so a result can be reused when a command opens a repository twice.
 """
 
 
@@ -68,17 +75,21 @@ def are_few(batches: Sequence[Batch]) -> bool:
 
 
 def known_changes(window: Window, revision: int) -> LastChanges | None:
-    """Return an earlier result of `last_changes` that can be used for `revision`, or None. This does not read from storage."""
+    """Return a cached result of `last_changes` that can be reused to restore `revision`, or None if there is none. This
+    does not read from storage.
+    """
     newest_first = reversed(_up_to(window, revision)[-_MOST_MERGED - 1 :])
     return next(filter(None, (_in_use.get(batch.reader.name) for batch in newest_first)), None)
 
 
 def last_changes(repository: Repository, window: Window, revision: int) -> LastChanges | None:
-    """Return the last change to each key in all but the last few batches of `window` up to `revision`. Raises
-    `ObjectDamaged` or a storage error.
+    """Return the last change to each key in the archive batches of `window`, up to `revision`. The last few batches are
+    not included. Raises `ObjectDamaged` or a storage error.
 
     Returns None if there are only a few batches, the Rust extension is unavailable, the keys need too much memory or a
-    record is unsupported. Each batch is verified only against its name; the caller must verify the chain with
+    record is unsupported.
+
+    Each batch is verified only against the hash in its name. The caller must verify the whole chain with
     `require_chain_content`.
     """
     batches = _up_to(window, revision)
@@ -119,8 +130,8 @@ def _read(repository: Repository, batches: Sequence[Batch]) -> LastChanges | Non
         return None
     cached.frames.clear()  # Free the cached frames before the result is built.
     contents, deleted = changes.finish(_FRAME_BYTES)
-    # Merge in the cached deletions, because the cached frames do not show the deletion of a key that was later
-    # recreated.
+    # Add the deletions from the cache. They cannot be derived from the cached records, which do not show that a key was
+    # deleted if it was later recreated.
     deleted = sorted((dict(cached.deleted) | dict(deleted)).items())
     if cache is not None and _unpacked_bytes(later) >= _WORTH_CACHING_BYTES:
         cache.add(batches, CachedChanges(len(batches), [(content, items) for content, items, *_ in contents], deleted))

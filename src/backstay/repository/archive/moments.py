@@ -57,7 +57,8 @@ class Changes(NamedTuple):
 
 
 class MomentReader(PointReader):
-    """A reader for the backup at the start of `window` together with all archived records up to its end.
+    """Reads a backup together with the archived changes that follow it. `window` is the range to read, from the backup
+    to the last archived record.
 
     Raises the same errors as `PointReader`, or `PointNotFound` if the backup's revision history has been pruned.
     """
@@ -87,10 +88,11 @@ class MomentReader(PointReader):
         return self._archived.end
 
     def to_restore(self, revision: int) -> PointReader:
-        """Return a reader that contains only the history that etcd is known to have had at `revision`.
+        """Return a reader that omits any history that etcd may already have compacted when it was at `revision`.
 
-        Watches do not report compactions, but the compact revision never decreases, so the next backup's compact
-        revision is an upper bound. If there is no next backup, the only bound is `revision` itself.
+        The exact compact revision at that time is unknown, because watches do not report compactions. It never
+        decreases, however, so it cannot have been higher than in the next backup. If there is no next backup, etcd may
+        have compacted everything up to `revision`.
         """
         rule = merge.CompactionRule(revision, keeps_tombstones=True)
         if self._archived.next is not None:
@@ -122,8 +124,12 @@ class MomentReader(PointReader):
         return ((), ()) if changes is None else (changes.deleted, frozenset(changes.batches))
 
     def changes_at_end(self) -> Changes | None:
-        """Return the changes in the archive batches up to the end of the window. Returns None if the window is empty,
-        if a later backup contains the changes, or if computing them would take as long as a restore.
+        """Return the changes in the archive batches up to the end of this archive window.
+
+        Returns None in any of these cases:
+        * The window is empty.
+        * A later backup contains the changes.
+        * Computing the changes would take as long as a restore.
         """
         window = self._archived
         if window.next is not None or window.end <= window.start:
@@ -155,7 +161,8 @@ class MomentReader(PointReader):
         """Verify and return the data files that contain the window's records."""
         if self._later is None:
             window = self._archived
-            # Do this first because it hashes the batches as it reads them, so they need not be verified again.
+            # Read the last changes first. Doing so also hashes the archive batches that are read, so they need not be
+            # verified again below.
             changes = None if self._only_revision is None else self._last_changes(self._only_revision)
             proven = frozenset(() if changes is None else changes.batches)
             unproven = [batch for batch in window.batches[:-1] if batch.reader.name not in proven]
@@ -168,7 +175,8 @@ class MomentReader(PointReader):
         return last_changes(self._repository, self._archived, revision)
 
     def _of_next(self, window: Window) -> list[RunReader]:
-        """Return the next backup's data files that start at the beginning of `window`.
+        """Return readers for the changes in `window`, which are stored with the next backup. These are that backup's
+        data files that start at the window's first revision.
 
         Raises `PointUnproven` if their record count does not match the signed metadata.
         """
@@ -185,7 +193,7 @@ class MomentReader(PointReader):
                 next_step=advice("restore backup {} or the next backup shown by `backstay list REPO`", window.point.id),
             )
         for reader in found:
-            # `vanished` lists the records that were compacted before the next backup. Ignore it, because those records
-            # still existed at this point in time.
+            # Clear the list of records that were compacted before the next backup (`vanished`), because those records
+            # still existed at the time being restored.
             reader.footer = replace(reader.footer, vanished=())
         return found

@@ -59,13 +59,15 @@ class Notes:
 
 
 def as_samples(seconds: Sequence[Pair]) -> tuple[Pair, ...]:
-    """Mark `seconds` as periodic samples taken by a timer, which is encoded by listing each entry twice."""
+    """Mark the (time, revision) pairs in `seconds` as periodic samples taken by a timer. The file format indicates this
+    by listing each pair twice.
+    """
     return tuple(pair for pair in dict.fromkeys(seconds) for _ in range(2))
 
 
 def encode_notes(notes: Notes, repository: str, key: SigningKey) -> bytes:
-    """Encode `notes` as a signed document. It always uses format 1 because it is part of a data file, and data files
-    are identical in both repository formats.
+    """Encode `notes` as a signed document. The document always uses repository format 1, because it is stored inside a
+    data file and data files are identical in both formats.
     """
     return sign_document(
         {
@@ -90,10 +92,12 @@ def encode_notes(notes: Notes, repository: str, key: SigningKey) -> bytes:
 def decode_notes(data: bytes, repository: Repository, where: str, *, is_named: bool) -> Notes:
     """Decode and verify the archive metadata in `data`. Raises `SignatureWrong`, `ObjectDamaged` or `RepositoryNewer`.
 
-    If a manifest lists the data file, the manifest's signature is sufficient. Otherwise the metadata must be signed by
-    one of the repository's writer keys. That key may have been revoked, in which case `chains` decides whether to
-    accept the batch. This lets an archiver continue its chain after a key rotation: the first batch signed with the new
-    key vouches for the earlier ones.
+    If a backup manifest lists the data file, the manifest's signature is sufficient. Otherwise, the metadata must be
+    signed with the key of one of the repository's writers.
+
+    A revoked key passes this check, and `chains` then decides whether to accept the batch. This lets an archiver
+    continue its chain of batches after a key rotation, because the first batch signed with the new key also
+    authenticates the earlier batches.
     """
     document = read_document(data, where)
     if not is_named and repository.trust.writer(document.key) is None:
@@ -121,10 +125,10 @@ def decode_notes(data: bytes, repository: Repository, where: str, *, is_named: b
 
 
 class Link(NamedTuple):
-    """The link from an archive data file to the backup that it follows.
+    """Identifies the backup that the changes in an archive data file follow.
 
-    `root` is that backup's sequence number. `is_complete` is true if the file contains only the metadata for records
-    stored in a later backup.
+    `root` is that backup's sequence number. `is_complete` is true if the records themselves are stored in a later
+    backup, so that this file contains only their metadata.
     """
 
     root: int
@@ -132,8 +136,8 @@ class Link(NamedTuple):
 
 
 def peek_link(data: bytes, where: str) -> Link:
-    """Read the backup link from the archive metadata in `data` without verifying its signature. Raises `ObjectDamaged`
-    if it is malformed.
+    """Read which backup an archive file follows from its metadata (`data`), without verifying the signature. Raises
+    `ObjectDamaged` if the metadata is malformed.
     """
     fields = Fields(read_document(data, where, is_checked=True).fields, where)
     return Link(fields.number("root", 1), fields.flag("complete"))

@@ -1,4 +1,6 @@
-"""Lazily reads the restorable window of archived changes after each backup in a repository. Used by `timeline` and `garbage`."""
+"""Determines which range of archived changes can be restored after each backup in a repository, reading the archive
+only when needed. Used by the `timeline` and `garbage` modules.
+"""
 
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -68,7 +70,7 @@ class ArchiveReader:
         return list({str(problem): problem for problem in (*self._unreadable.values(), *of_batches)}.values())
 
     def problems_within(self, losses: Losses) -> list[errors.BackstayError]:
-        """Return the entries of `problems` that are explained by `losses`."""
+        """Return the read errors that are caused by files whose loss an operator has already acknowledged (`losses`)."""
         of_notes = [problem for name, problem in self._unreadable.items() if name in losses.files]
         windows = (window for point in losses.archives for window in self._windows.get(point, ()))
         return [*of_notes, *(window.problem for window in windows if window.problem is not None)]
@@ -98,10 +100,10 @@ class ArchiveReader:
         return [window for point in self._points for window in self.after(point)]
 
     def after(self, point: Manifest) -> tuple[Window, ...]:
-        """Return the restorable windows that start at the backup `point`. There is one window if a later backup
-        contains the changes, and one more for each chain of archive batches.
+        """Return the ranges of revisions (windows) that can be restored after the backup `point`.
 
-        The batch chains are omitted if other windows already cover all of their restore points.
+        If a later backup contains the changes since `point`, it provides one window. Each chain of archive batches
+        provides another. The chains are omitted if other windows already cover all of their restore points.
         """
         if point.id not in self._windows:
             complete = self._complete(point)
@@ -110,14 +112,16 @@ class ArchiveReader:
         return self._windows[point.id]
 
     def needs_batches(self, point: Manifest) -> bool:
-        """Check whether the batches after the backup `point` may contain a restore point that exists nowhere else.
-        Returns True if in doubt or if the private key is unavailable.
+        """Check whether the archive batches that follow the backup `point` are still needed, because they may be the
+        only copy of some restore point. Returns True if this cannot be determined or the private key is unavailable.
         """
         complete = self._complete(point)
         if complete is None or complete.next is None or not self._replaces_batches(complete):
             return True
         if any(isinstance(batch, errors.KeyUnavailable) for batch in self._last_batches(point)):
-            return True  # A reverted host may have included only the batches that it knew about in its next backup.
+            # The batches cannot be checked without the key. If a host was reverted to an earlier state, its next
+            # backup may include only the batches that it still knew about.
+            return True
         sizes = self.sizes(point.lineage)
         return any(sizes.get(run.name) != run.size for run in as_stored(complete.next, sizes).runs)
 
@@ -137,14 +141,16 @@ class ArchiveReader:
         return self._sizes[lineage]
 
     def _complete(self, point: Manifest) -> Window | None:
-        """Return the window after the backup `point` whose records are stored in a later backup, or None."""
+        """Return the range of restorable revisions after the backup `point` if a later backup stores all of its
+        records. Otherwise, return None.
+        """
         if point.id not in self._completes:
             self._completes[point.id] = None if point.is_state_only else self._find_complete(point)
         return self._completes[point.id]
 
     def _find_complete(self, point: Manifest) -> Window | None:
-        # Use the archive metadata to find which backup was continued. The signing key cannot be used because hosts
-        # rotate and may share keys.
+        # Find the later backup that continues this one, using the archive metadata. Matching by signing key would not
+        # work, because hosts take turns and may share a key.
         successors = self._successors.get(point.lineage, ())
         first = bisect_right(successors, point.sequence, key=lambda later: later.sequence)
         for later in islice(successors, first, None):
@@ -156,8 +162,11 @@ class ArchiveReader:
         return None
 
     def _has_records(self, point: Manifest, later: Manifest) -> bool:
-        """Check whether maintenance has preserved the data files in which `later` stores the records since `point`."""
-        # While `point` was marked for deletion, a merge may have combined the changes since `point` with older ones.
+        """Check whether the backup `later` can still supply every change made since the backup `point`. Maintenance may
+        have merged or removed the data files that contained those changes.
+        """
+        # Maintenance may have merged data files while `point` was marked for deletion. The changes made after `point`
+        # would then be mixed with older ones.
         last = later.of_kind(*_CHAIN)[-1]
         is_joined = last.kind is ObjectClass.MERGED and last != point.of_kind(*_CHAIN)[-1]
         return not is_joined and self._has_history(point) and self._has_history(later)
@@ -166,18 +175,21 @@ class ArchiveReader:
         return not self._as_stored(point).is_state_only
 
     def _as_stored(self, point: Manifest) -> Manifest:
-        """Return the manifest adjusted to match the files that are actually stored. They can differ if a backup's
-        deletion was undone after its revision history had already been pruned.
+        """Return a backup's manifest, adjusted to list only the files that are still stored. Files can be missing if
+        the backup was marked for deletion and the deletion was undone after its revision history had already been
+        pruned.
         """
         return as_stored(point, self.sizes(point.lineage)) if point.may_lack_history else point
 
     def _replaces_batches(self, complete: Window) -> bool:
-        """Check whether `complete` and the window after it cover every restore point in the batches after
-        `complete.point`.
+        """Check whether the archive batches after a backup are redundant because their restore points are available
+        elsewhere. `complete` is the range of revisions that the next backup stores.
 
-        Archiving continues while the next backup is being taken. The archiver writes those last changes again after the
-        new backup, unless it is killed first. A backup includes only one branch of a forked chain, so it never replaces
-        the batches of a fork.
+        Archiving continues while the next backup is being taken, so the last batches can extend past that backup. The
+        archiver writes those changes again after the new backup, unless it is killed first. Every restore point in the
+        batches must therefore be in either `complete` or the range that follows it.
+
+        If the chain of batches has forked, the batches are never redundant, because a backup includes only one branch.
         """
         assert complete.next is not None
         if self.index(complete.point.lineage).is_forked(complete.point):
@@ -186,7 +198,8 @@ class ArchiveReader:
         is_continued = following is not None and bool(following.notes)
         batches = self._last_batches(complete.point)
         readable = [batch.notes for batch in batches if not isinstance(batch, errors.BackstayError)]
-        if not readable:  # Date-named batches have no number, so the last one cannot be identified.
+        # Batches from version 0.2 are named by date and not numbered, so the last one cannot be identified.
+        if not readable:
             return is_continued
         windows = [complete, *filter(None, [following])]
         return all(
@@ -202,7 +215,9 @@ class ArchiveReader:
         return self._lasts[point.id]
 
     def _chains_after(self, point: Manifest) -> tuple[Window, ...]:
-        """Return a window for each batch chain after the backup `point`, with the most recently written last."""
+        """Return the range of restorable revisions (`Window`) for each chain of archive batches after the backup
+        `point`. The most recently written chain comes last.
+        """
         if point.id not in self._chains:
             self._chains[point.id] = self._attempt(point.id, partial(self._read_chains, point)) or ()
         return self._chains[point.id]
@@ -269,7 +284,7 @@ class ArchiveReader:
 
     @cached_property
     def _successors(self) -> Mapping[str, Sequence[Manifest]]:
-        """The backups in each lineage that include the records of earlier archive batches."""
+        """The backups that have taken over the records of earlier archive batches, grouped by lineage (chain of backups)."""
         return _by_lineage(filter(has_taken_over, self._points))
 
 

@@ -27,7 +27,9 @@ class ArchivedSpan:
     last: int
     is_sampled: bool = False
     branch_end: str = ""
-    """The `--at` value for the end of this span, set if the span is on one branch of a forked change archive."""
+    """The `--at` value that selects the end of this span. It is set only if the change archive has forked and the span
+    lies on one of the branches.
+    """
 
 
 def archived_spans(timeline: Timeline) -> Sequence[ArchivedSpan]:
@@ -36,8 +38,10 @@ def archived_spans(timeline: Timeline) -> Sequence[ArchivedSpan]:
 
 
 def _up_to_next_backups(timeline: Timeline, window: Window) -> Iterator[ArchivedSpan]:
-    """Yield the spans of `window`. If the window was archived by a timer, its span is extended to later backups as long
-    as their revision history reaches back to the end of the span.
+    """Yield the time spans that can be restored from `window`, the archived changes after one backup.
+
+    If a timer archived the changes, the span is extended to each later backup in turn, as long as that backup's
+    revision history reaches back to the end of the span.
     """
     if window.is_branch:
         yield from (replace(span, branch_end=State.within(window, span.last).address()) for span in _spans_of(window))
@@ -55,8 +59,8 @@ def _up_to_next_backups(timeline: Timeline, window: Window) -> Iterator[Archived
 
 
 def gap_ends(spans: Sequence[ArchivedSpan]) -> Iterator[datetime | None]:
-    """Yield, for each span, the time at which the gap after it ends, or None if it is the last span or is not followed
-    by a gap.
+    """For each archived time span, yield the time at which archiving resumed after the gap that follows it. Yield None
+    if the span is the last one or no gap follows it.
     """
     covered: dict[str, datetime] = {}
     for span, following in zip_longest(spans, spans[1:]):
@@ -66,7 +70,9 @@ def gap_ends(spans: Sequence[ArchivedSpan]) -> Iterator[datetime | None]:
 
 
 def lost_spans(before: Timeline, after: Timeline) -> Sequence[ArchivedSpan]:
-    """Return the spans of the windows in `before` that are wholly or partly missing from `after`."""
+    """Return the archived time ranges that can be restored in the timeline `before` but are wholly or partly missing
+    from the timeline `after`.
+    """
     kept = {(window.point.id, window.end, len(window.seconds)) for window in after.windows}
     lost = (window for window in before.windows if (window.point.id, window.end, len(window.seconds)) not in kept)
     return _joined([span for window in lost for span in _spans_of(window)])
@@ -90,8 +96,8 @@ def _joined(pieces: Sequence[ArchivedSpan]) -> Sequence[ArchivedSpan]:
 
 
 def _spans_of(window: Window) -> Iterator[ArchivedSpan]:
-    """Yield one span for each run of consecutive seconds in `window`. Revisions that fall in the gap between two spans
-    are assigned to the later span.
+    """Yield each period for which `window` has archived every second without interruption. Revisions that were written
+    between two such periods are assigned to the later one.
     """
     point, seconds = window.point, window.seconds
     if window.is_sampled:

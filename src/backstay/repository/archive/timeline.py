@@ -33,24 +33,30 @@ lazy from backstay.repository.points.reader import PointReader
 type _Window = Window | None  # A type alias avoids triggering the lazy import.
 _CLOCK_TOLERANCE = timedelta(seconds=2)
 History = tuple[str, int]
-"""Identifies a revision history by its backup lineage and its number within that lineage."""
+"""Identifies one etcd revision history as a pair: the ID of a lineage (a chain of backups) and the number of the
+history within that lineage.
+"""
 
 
 class State(NamedTuple):
-    """A restore point: the backup `point`, an older revision in its history, or a later revision in the archived `window`."""
+    """A restore point, based on the backup `point`. It can be the backup itself, an older revision from the backup's
+    history, or a later revision from the archived changes in `window`.
+    """
 
     point: Manifest
     revision: int | None = None
     """The revision to restore, or None for the backup's own revision."""
     window: _Window = None
     time: datetime | None = None
-    """The second at which the change archive recorded this revision, or the first recorded second after it. None if
-    there is neither.
+    """The time of this revision according to the change archive, to the second. If the revision has no timestamp, the
+    next timestamp in the archive is used. None if there is no later timestamp either.
     """
     doubt: str = ""
     """A warning that this restore point may not be the one the user intended, even though it matches `--at`."""
     since: datetime | None = None
-    """The last known time before this revision, set if the change archive has no timestamp for the revision itself."""
+    """The latest timestamp recorded before this revision. It is set only if the change archive has no timestamp for the
+    revision itself.
+    """
 
     @classmethod
     def within(cls, window: Window, revision: int, second: int | None = None) -> State:
@@ -66,8 +72,10 @@ class State(NamedTuple):
         return cls(window.point, revision, window.up_to(revision), time, since=since)
 
     def address(self, *, names_file: bool = False) -> str:
-        """Return the `--at` value that selects this restore point. It includes a branch identifier if the change
-        archive is forked or `names_file` is true.
+        """Return the `--at` value that selects this restore point.
+
+        If the change archive has forked, the revision alone is ambiguous, so a short hash of the archive file is
+        appended. `names_file` appends the hash even without a fork.
         """
         if self.revision is None:
             return self.point.id
@@ -99,10 +107,11 @@ def time_of(second: int) -> datetime:
 
 
 class Timeline:
-    """The restore points provided by the backups in `points`, which must be in catalogue order.
+    """The timeline of restore points that a list of backups provides. The backups (`points`) must be in the same order
+    as in the repository's catalogue.
 
-    Data is read lazily, so any method may raise a storage error. Corruption in the change archive does not raise; it
-    shortens the restorable window and is reported in `problems`.
+    Data is read lazily, so any method may raise a storage error. Corruption in the change archive does not raise an
+    error. Instead, it shortens the period that can be restored and is reported in `problems`.
     """
 
     def __init__(self, repository: Repository, points: Sequence[Manifest]) -> None:
@@ -121,7 +130,9 @@ class Timeline:
 
     @cached_property
     def seconds(self) -> Mapping[int, Window]:
-        """A mapping from each recorded second to the window that can restore it."""
+        """A mapping from each timestamp in the change archive, in seconds, to the range of revisions (`Window`) from
+        which that moment can be restored.
+        """
         found: dict[int, Window] = {}
         for window in self.windows:
             found.update(dict.fromkeys(window.seconds, window))
@@ -135,7 +146,8 @@ class Timeline:
     @property
     def damage(self) -> Sequence[errors.BackstayError]:
         """The entries of `problems` that need an operator's attention. Losses that have already been acknowledged are
-        excluded. Key revocations are deliberate, so they are reported only until the next backup.
+        excluded. A problem caused by a revoked key is included only until the next backup, because the revocation was
+        deliberate.
         """
         newest = [window.problem for point in self.points[-1:] for window in self.after(point)]
         problems = [problem for problem in self.problems if not _is_revoked(problem) or problem in newest]
@@ -171,32 +183,34 @@ class Timeline:
             if self._reaches_beyond(point, time) and self._archive.is_locked(point):
                 return point
         last = next((point for point in reversed(self.points) if point.time <= time), None)
-        # Date-named batches do not have a timestamp in their names.
+        # Batches with old-style names have only a date in the name, so it may be unknown whether they are later than
+        # `time`.
         is_unknown = last is not None and self._reaches_beyond(last, time) is None
         return last if last is not None and is_unknown and self._archive.is_locked(last) else None
 
     def locked_beyond(self, newest: State) -> Manifest | None:
-        """Find archived changes that cannot be decrypted and are later than `newest`, the last readable restore point.
-        Returns the newest backup that has such changes, or None.
+        """Look for archived changes that are newer than the last readable restore point (`newest`) but cannot be
+        decrypted. Return the newest backup that is followed by such changes, or None.
         """
         return self.locked_after(max(_seen(newest), self.points[-1].time))
 
     def last_archived(self, point: Manifest) -> datetime | None:
-        """Return the latest timestamp of the batches after the backup `point`, or None if their names do not contain
-        one. This does not require a private key.
+        """Return the latest time covered by the change archive after the backup `point`. The time comes from the names
+        of the archive batches, so no private key is needed. Return None if the names do not contain a time.
         """
         second = self._archive.index(point.lineage).last_second(point)
         return None if second is None else time_of(second)
 
     def abandoned_at(self, point: Manifest) -> datetime | None:
-        """Return the end time of the most recently abandoned branch after the backup `point`, or None if the change
-        archive is not forked. This does not require a private key.
+        """Return the time at which the most recently abandoned branch of the change archive ends. Only the archive
+        after the backup `point` is considered. Return None if it has not forked into branches. This does not require a
+        private key.
         """
         second = self._archive.index(point.lineage).abandoned_second(point)
         return None if second is None else time_of(second)
 
     def after(self, point: Manifest) -> tuple[Window, ...]:
-        """Return the restorable windows that start at the backup `point`."""
+        """Return the periods covered by point-in-time recovery that start at the backup `point`."""
         return self._archive.after(point)
 
     def at_second(self, second: int) -> State:
@@ -210,11 +224,11 @@ class Timeline:
         return State.within(window, revision, second)
 
     def at_revision(self, revision: int, points: Sequence[Manifest], *, only_backups: bool = False) -> list[State]:
-        """Return one restore point at `revision` for each revision history that contains it, searching `points` and the
-        change archive after them.
+        """Find the restore points at `revision` in the given backups and in the change archive that follows them.
 
-        If `only_backups` is true, the result is empty unless a backup was taken at exactly that revision. Raises
-        `KeyUnavailable` if one of `points` cannot be decrypted.
+        A restored cluster can reuse revision numbers, so the result has one restore point for each revision history
+        that contains the revision. If `only_backups` is true, the result is empty unless a backup was taken at exactly
+        that revision. Raises `KeyUnavailable` if one of the backups cannot be decrypted.
         """
         found: dict[object, State] = {}
         for point in points:
@@ -228,8 +242,8 @@ class Timeline:
         is_in_backup = bool(found)
         for point in points if self.has_archive else ():
             facts, history = self.facts(point), self.histories[point.id]
-            # Rotating the embedded server's encryption key also starts a new backup lineage, although the changes are
-            # the same.
+            # Rotating the embedded server's encryption key starts a new chain of backups (a lineage) too. In that case,
+            # the old and new chains contain the same changes.
             if facts.revision >= revision or (is_in_backup and has_store_keys(facts.source)):
                 continue
             for window in self.after(point):
@@ -245,8 +259,8 @@ class Timeline:
         return list(found.values())
 
     def in_file(self, revision: int, points: Sequence[Manifest], file_id: str) -> State | None:
-        """Return the restore point at `revision` on the branch identified by `file_id`, or None if there is none.
-        `State.address` generates such IDs.
+        """Return the restore point at `revision`, or None if there is none. A restored etcd reuses revision numbers, so
+        `file_id` identifies which branch of the history is meant. `State.address` generates these IDs.
         """
         for window in (window for point in points for window in self.after(point)):
             if window.start < revision <= window.end and window.file_id(revision) == file_id:
@@ -254,17 +268,17 @@ class Timeline:
         return None
 
     def branch_ends(self, point: Manifest) -> list[State]:
-        """Return the last restore point of each branch after the backup `point`, oldest first. The list is empty unless
-        the change archive is forked.
+        """Return the last restore point of each branch, oldest first, if the change archive forks after the backup
+        `point`. Otherwise, return an empty list.
         """
         return [_end_of(window) for window in self.after(point) if window.is_branch and window.end > window.start]
 
     def hides_changes(self, state: State, second: int) -> bool:
-        """Check whether the change archive has a gap between `state` and `second`, during which etcd's data may have
-        changed.
+        """Check whether etcd's data may have changed, without being archived, between the restore point `state` and the
+        Unix time `second`.
 
-        The time after the newest restore point is not considered a gap, nor is the time between backups taken before or
-        after the archived period.
+        Two periods do not count as gaps in the change archive: the time after the newest restore point, and the time
+        between backups that were taken before archiving began or after it ended.
         """
         seen = int((state.time or state.point.time).timestamp())
         if seen >= second:
@@ -327,16 +341,17 @@ class Timeline:
 
     @cached_property
     def histories(self) -> Mapping[str, History]:
-        """The revision history of each backup, keyed by backup ID. A backup that cannot be decrypted is assigned to the
-        previous backup's history.
+        """The etcd revision history to which each backup belongs, keyed by backup ID.
 
-        A host that has lost its local state continues the newest backup lineage even if the cluster has since been
-        restored, so one lineage can contain several histories. A backup starts a new history if, compared with the
-        previous backup:
+        One lineage (chain of backups) can span several histories. This happens because a host that has lost its local
+        state continues the newest lineage, even if the cluster has since been restored. A backup starts a new history
+        if, compared with the previous backup:
         * its revision is lower;
         * it has the same revision but different data;
         * it has a different cluster ID; or
         * its host was reverted.
+
+        A backup that cannot be decrypted is assigned to the previous backup's history.
         """
         found: dict[str, History] = {}
         before: dict[str, Manifest] = {}
@@ -362,11 +377,11 @@ class Timeline:
         return later.revision >= earlier.revision and not differs and len(ids) <= 1
 
     def surely_continues(self, older: Manifest, newer: Manifest) -> bool:
-        """Check whether `newer` is certain to continue `older`. In addition to the checks in `continues`, the host of
-        `newer` must have compared each of its backups with the previous one, going back at least to `older`.
+        """Check whether the backups `older` and `newer` definitely belong to the same revision history.
 
-        Without those comparisons, etcd could have been wiped in between and then have passed the revision of `older`
-        again.
+        `continues` alone cannot prove this, because etcd could have been wiped in between and then have reached a
+        higher revision again. The host that took `newer` must therefore also have compared each of its backups with the
+        previous one, going back at least to `older`.
         """
         if not self.continues(older, newer):
             return False
@@ -377,18 +392,22 @@ class Timeline:
 
     @cached_property
     def _first_of_series(self) -> Mapping[tuple[str, str, str], int]:
-        """The lowest sequence number in each series of compared backups, keyed by lineage, writer and series."""
+        """The sequence number of the first backup in each series, keyed by lineage, writer and series. A series
+        consists of the backups taken with the same state directory (see `Comparison`).
+        """
         comparisons = ((point, point.comparison) for point in reversed(self.points))
         return {(point.lineage, point.writer, own.series): point.sequence for point, own in comparisons if own}
 
     def agrees(self, window: Window, other: State, revision: int) -> bool:
-        """Check whether `other` has the same records at `revision` as the batches of `window`.
+        """Check whether the restore point `other` and the archive batches in `window` contain the same writes at
+        `revision`.
 
-        Comparing revision numbers is not enough, because a restored etcd reuses them.
+        The records have to be compared because a restored etcd reuses revision numbers for different writes.
         """
         batches = (batch for batch in window.batches if batch.notes.start < revision <= batch.notes.end)
         records = [record for batch in batches for record in batch.reader.records() if record.main == revision]
-        if not records:  # `revision` is the revision of the backup at the start of the window.
+        # No archived batch contains this revision, so it is the revision of the backup at the start of the window.
+        if not records:
             return (
                 other.window is None and self.facts(other.point).state_digest == self.facts(window.point).state_digest
             )
@@ -411,8 +430,8 @@ class Timeline:
         return state.point.lineage, state.revision or self.facts(state.point).revision
 
     def _beside_last(self) -> list[Manifest]:
-        """Return the backups whose archive batches may extend beyond the last backup, excluding lineages that have been
-        superseded.
+        """Return the earlier backups whose archived changes may be more recent than the last backup. Chains of backups
+        (lineages) that have been superseded by the last backup's chain are skipped.
         """
         last, left = self.points[-1], set[str]()
         parents = {point.lineage: point.parent.lineage for point in self.points if point.parent is not None}
@@ -429,14 +448,14 @@ class Timeline:
         return [point for point in points if point.id in wanted and point is not last]
 
     def _may_be_followed(self, point: Manifest) -> bool:
-        """Check whether the backup `point` may have archive batches that are not included in any later backup."""
+        """Check whether changes may have been archived after the backup `point` that no later backup contains."""
         return self._archive.is_locked(point) or any(window.next is None for window in self.after(point))
 
     def _ended_before(self, window: Window, state: State) -> bool:
-        """Check whether etcd was observed at `state` after `window` ended, even though the window has higher revisions.
+        """Check whether etcd was restored to exactly the revision of `state` and has not changed since.
 
-        This means that etcd was restored to exactly this revision and has not changed since. The records match, so only
-        timestamps can reveal it.
+        The archived period `window` continues to higher revisions. If etcd was still seen at `state` after that period
+        ended, it must have been restored. The records are identical either way, so only the timestamps reveal this.
         """
         return window.last_noted is not None and time_of(window.last_noted[0]) < _seen(state) - _CLOCK_TOLERANCE
 
@@ -471,7 +490,7 @@ def _end_of(window: Window) -> State:
 
 
 def _seen(state: State) -> datetime:
-    """Return the latest known time at which etcd was at `state` or an earlier revision."""
+    """Return the latest time at which etcd is known not to have advanced beyond the restore point `state`."""
     return state.time or state.since or state.point.time
 
 

@@ -21,9 +21,10 @@ _ID_DIGITS = 8
 
 @dataclass(frozen=True, eq=False)
 class Window:
-    """The restorable revisions after the backup `point`, from its revision `start` up to `end`.
+    """A range of revisions that can be restored by applying later changes to the backup `point`. It extends from the
+    backup's own revision, `start`, to `end`.
 
-    The records are stored either in `batches` or in the data files of the `next` backup.
+    The changes are stored either in archive batches (`batches`) or in the data files of the following backup (`next`).
     """
 
     point: Manifest
@@ -33,11 +34,15 @@ class Window:
     batches: tuple[Batch, ...] = ()
     next: Manifest | None = None
     problem: errors.BackstayError | None = None
-    """The error from an unusable batch that cuts the window off at `end`, or None."""
+    """The error from the unusable archive batch that prevents restoring beyond revision `end`, or None."""
     reach: int = 0
-    """The highest revision in any readable batch after `point`. It exceeds `end` if there are changes beyond a gap."""
+    """The highest revision in any readable archive batch after the backup `point`. It is higher than `end` if the
+    archive has a gap with more changes after it.
+    """
     is_branch: bool = False
-    """Whether another batch chain also follows `point`, in which case a revision alone may not identify a restore point."""
+    """Whether the change archive forks after the backup `point`, so that this window is one of several branches. A
+    revision alone may then be ambiguous as a restore point.
+    """
 
     @cached_property
     def seconds(self) -> Mapping[int, int]:
@@ -53,13 +58,16 @@ class Window:
 
     @cached_property
     def is_sampled(self) -> bool:
-        """Whether the window was archived only by periodic timer runs, in which case seconds without a timestamp are not gaps."""
+        """Whether the changes in this period were archived only by periodic timer runs. Such runs do not record the
+        revision for every second, so a missing second is not a gap in the archive.
+        """
         return bool(self.seconds) and all(notes.is_sampled for notes in self.notes if notes.seconds)
 
     @cached_property
     def last_noted(self) -> Pair | None:
         """The most recently recorded timestamp and its revision. If the clock was set back, this is not the highest timestamp."""
-        # If the window is stored in a backup, its timestamps may be sorted, so infer the order from the revisions.
+        # A backup may store these timestamps sorted by time instead of in recording order, so use the revisions to find
+        # the last one.
         if self.next is not None:
             return max(self.seconds.items(), key=lambda pair: pair[::-1], default=None)
         return next((notes.seconds[-1] for notes in reversed(self.notes) if notes.seconds), None)
@@ -80,8 +88,8 @@ class Window:
         return max(before, default=(0, None))[1]
 
     def file_id(self, revision: int) -> str:
-        """Return a prefix of the SHA-256 of the archive file that covers `revision`, which distinguishes the branches
-        of a forked chain.
+        """Return a short ID for the archive file that contains `revision`. The ID is a prefix of the file's SHA-256. If
+        the archive has forked, the ID tells the branches apart.
         """
         if self.next is not None:
             name = self.next.of_kind(ObjectClass.LOG)[0].name
@@ -90,14 +98,16 @@ class Window:
         return object_names.run_sha256(name)[:_ID_DIGITS]
 
     def up_to(self, revision: int) -> Window:
-        """Return this window without the batches after `revision`, so that corruption in them does not prevent a restore."""
+        """Return a copy of this archive window without the batches after `revision`. A restore to `revision` does not
+        need those batches, so corruption in them must not make it fail.
+        """
         needed = tuple(takewhile(lambda batch: batch.notes.start < revision, self.batches))
         return replace(self, batches=needed, end=needed[-1].notes.end) if needed else self
 
 
 def new_runs(window: Window) -> tuple[RunReference, ...]:
-    """Return the data files that were added between the backup at the start of `window` and the next backup. The result
-    is empty if the window's records are stored in archive batches.
+    """Return the data files that contain the records of `window`: those that the next backup has, but the backup at the
+    start of the window does not. The result is empty if the records are stored in archive batches instead.
     """
     if window.next is None:
         return ()

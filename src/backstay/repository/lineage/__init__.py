@@ -1,7 +1,9 @@
-"""Backup lineages: chains of signed manifests, each of which is either a backup or a maintenance commit that modifies
-earlier backups.
+"""Chains of backups, called lineages. A lineage is a sequence of signed documents (manifests). Each manifest either
+describes a backup or records a maintenance change to earlier backups.
 
-`manifest` defines the documents, `commit` appends one to a lineage, `catalogue` reads them all and `point_states`
-applies the maintenance commits to the backups. `locked_backups` defines how searches treat backups that cannot be
-decrypted.
+* `manifest` defines the documents.
+* `commit` appends a manifest to a lineage.
+* `catalogue` reads all manifests.
+* `point_states` applies the maintenance changes to the backups.
+* `locked_backups` defines how searches treat backups that cannot be decrypted.
 """

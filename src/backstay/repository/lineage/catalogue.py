@@ -38,13 +38,13 @@ _NEVER = datetime.min.replace(tzinfo=UTC)
 
 @dataclass(frozen=True)
 class Lineage:
-    """A backup lineage: its manifests of all kinds in sequence order, and the error that broke the chain after them, if
-    any.
+    """A chain of consecutive backups, with its manifests of all kinds in sequence order.
 
-    * `ignored`: manifests whose writers were revoked or are not authorised to make maintenance commits
+    * `damage`: the error that broke the chain after these manifests, if any
+    * `ignored`: manifests from hosts that were revoked or are not authorised to make maintenance commits
     * `gaps`: the first missing sequence number of each gap between complete segments of the chain
-    * `bridged`: the sequence numbers of manifests that continue the chain although their predecessors were written off
-      as lost
+    * `bridged`: the sequence numbers of manifests that continue the chain although the manifests before them were
+      recorded as lost
     """
 
     id: str
@@ -66,8 +66,8 @@ class Lineage:
 
     @cached_property
     def branching(self) -> Manifest | None:
-        """The manifest of the first backup if this lineage branched from another lineage, otherwise None. Only this
-        manifest has a `parent`.
+        """The manifest of the first backup in this backup chain (lineage) if the chain branched from another one,
+        otherwise None. No other manifest in the chain has a `parent`.
         """
         return next((manifest for manifest in self.manifests if manifest.parent is not None), None)
 
@@ -78,7 +78,9 @@ class Lineage:
 
     @cached_property
     def states(self) -> PointStates:
-        """The status of the lineage's backups after all maintenance commits have been applied."""
+        """The current status of each backup in this chain, such as marked for deletion or pruned. It is the result of
+        applying all recorded maintenance changes.
+        """
         return point_states_of(self.manifests, self.ignored)
 
 
@@ -100,14 +102,14 @@ class Catalogue:
         return next((candidate.last for candidate in self.lineages if candidate.id == lineage), 0)
 
     def parents_among(self, points: Iterable[Manifest]) -> Mapping[str, str]:
-        """Map each lineage to its nearest ancestor that contains one of the backups in `points`. Lineages without such
-        an ancestor are omitted.
+        """Map each backup chain (lineage) to the nearest chain that it descends from and that contains one of the
+        backups in `points`. Chains without such an ancestor are omitted.
         """
         present = {point.lineage for point in points}
         parents = {lineage.id: lineage.parent.lineage for lineage in self.lineages if lineage.parent is not None}
         found = {}
         for lineage, parent in parents.items():
-            # Track visited lineages because an attacker could sign manifests that form a cycle.
+            # Track the backup chains already visited. An attacker could sign manifests whose parent links form a cycle.
             at, passed = parent, {lineage}
             while at not in present and at in parents and at not in passed:
                 passed.add(at)
@@ -130,8 +132,8 @@ class Catalogue:
         return found
 
     def others_than(self, cluster: str) -> str:
-        """Return a comma-separated list of up to ten clusters that have backups. The result is empty if `cluster` is
-        empty or has backups itself.
+        """Suggest alternatives if `cluster` has no backups: return a comma-separated list of up to ten clusters that
+        do. The result is an empty string if `cluster` has backups or no name was given.
         """
         names = sorted({point.cluster for point in self.points})
         return "" if not cluster or cluster in names else ", ".join(names[:_MOST_NAMED])
@@ -161,10 +163,11 @@ class Catalogue:
 
     @cached_property
     def _ranks(self) -> Mapping[str, tuple[datetime, int, str, int]]:
-        """The sort key of each manifest, indexed by manifest ID.
+        """Maps each manifest ID to a key that sorts the manifests chronologically.
 
-        Signed links take precedence over timestamps because the clock may have been set back. A manifest sorts after
-        its predecessor, and a lineage sorts after the backup from which it branched.
+        Timestamps alone are unreliable because the clock may have been set back, so the signed links between manifests
+        take precedence. A manifest always sorts after its predecessor, and a backup chain sorts after the backup from
+        which it branched.
         """
         found: dict[str, tuple[datetime, int, str, int]] = {}
         waiting = {lineage.id: lineage for lineage in self.lineages}
@@ -221,13 +224,15 @@ def read_catalogue(repository: Repository) -> Catalogue:
 
 
 def read_lineage(repository: Repository, lineage: str, sequences: Sequence[int]) -> Lineage:
-    """Read the manifests of one lineage, stopping at the first one that cannot be trusted.
+    """Read the manifests of one lineage (a chain of backups), stopping at the first manifest that cannot be trusted.
 
-    Sequence numbers can be missing if a replica was not updated for months, or if an attacker with a stolen key is
-    trying to hide all earlier backups. The chain may start after such a gap if pruning has set a `Floor` or if a
-    revoked writer created the gap. Manifests before the gap are accepted only if they form a complete chain, because a
-    writer that was suspended for a long time may have reused the number of a deleted manifest. Manifests that were
-    written off as lost are not treated as a gap.
+    The sequence numbers can have a gap if a replica was not updated for months. An attacker with a stolen key might
+    also create a gap to hide all earlier backups. Gaps are handled as follows:
+    * The chain may start after a gap if pruning has recorded the oldest manifest that must still exist (a `Floor`), or
+      if a revoked writer created the gap.
+    * Manifests before a gap are accepted only if they form a complete chain. This is because a writer that was
+      suspended for a long time may have reused the number of a deleted manifest.
+    * Manifests that have been recorded as permanently lost are not treated as a gap.
     """
     read = _read_parts(repository, lineage, sequences, repository.losses or NO_LOSSES)
     has_gap = bool(sequences) and sequences[-1] - sequences[0] >= len(sequences)
@@ -317,7 +322,8 @@ def _read_chain(
     if lacks_beginning and not is_end and not (follows_gap and ignored and ignored[0].sequence == first):
         floor = floor_of(manifests)
         if floor is None or floor.sequence < first or read.get(floor.sequence) != floor.sha256:
-            # The pruning floor may be recorded in a manifest that was not read.
+            # The oldest manifests may have been pruned legitimately. The record of that pruning may be in a manifest
+            # that could not be read.
             if isinstance(damage, errors.RepositoryNewer):
                 return Lineage(lineage, (), damage)
             return Lineage(lineage, (), _absent(lineage, first - 1))
@@ -325,7 +331,9 @@ def _read_chain(
 
 
 def floor_of(manifests: Sequence[Manifest]) -> Floor | None:
-    """Return the `Floor` (the oldest required manifest) set by the latest prune commit, or None if the chain starts at 1."""
+    """Return the oldest manifest that must still exist, as recorded by the latest prune. Return None if no prune has
+    recorded one, in which case the chain of manifests starts at sequence number 1.
+    """
     for manifest in reversed(manifests):
         if isinstance(manifest.change, Sweep):
             return manifest.change.floor
@@ -337,9 +345,9 @@ def is_authorized(repository: Repository, manifest: Manifest) -> bool:
 
     A writer must not sign anything after its revocation, and only maintenance hosts may sign maintenance commits.
 
-    Raises `RepositoryRolledBack` if an authorised manifest refers to a trust document that does not exist, because an
-    attacker may have deleted that document to undo a revocation. A manifest from an untrusted writer does not trigger
-    this error.
+    An attacker could undo a revocation by deleting a trust document. This function therefore raises
+    `RepositoryRolledBack` if an authorised manifest refers to a trust document that does not exist. A manifest from an
+    untrusted writer does not trigger this error.
     """
     if not _is_trusted(repository, manifest):
         return False
@@ -374,8 +382,8 @@ def _decode(repository: Repository, name: str, data: bytes) -> Manifest:
 
 
 def _require_follows(repository: Repository, before: Manifest | None, manifest: Manifest) -> Manifest:
-    """Return `manifest` after checking that its writer is known to the repository and that it links to its predecessor
-    `before`.
+    """Check that `manifest` is signed by a key that the repository knows and contains the hash of the previous manifest
+    (`before`). Return `manifest` unchanged.
     """
     if repository.trust.writer(manifest.writer) is None:
         repository.check_for_trust_document(manifest.trust)  # The writer may have been granted access very recently.
@@ -409,9 +417,9 @@ def head_number(repository: Repository, lineage: str, known: int = 0) -> int:
 
 
 def without_lost_history(repository: Repository, point: Manifest) -> Manifest:
-    """Return the backup, marked as having no revision history if pruning has deleted its history files.
+    """Return the backup's manifest, flagged as having no revision history if pruning has deleted the history files.
 
-    Unmarking a backup does not restore deleted history.
+    Cancelling a backup's pending deletion does not bring back history files that were already deleted.
     """
     if point.is_state_only or not point.may_lack_history:
         return point

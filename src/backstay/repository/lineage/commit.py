@@ -1,10 +1,17 @@
-"""Commit a backup or maintenance step by creating a manifest with the next free sequence number in its lineage.
+"""Commit a backup or maintenance step by creating a manifest with the next free sequence number in its lineage (chain
+of manifests).
 
-Concurrent writers do not need a lock. If the name of a new manifest is already taken, the writer reads the existing
-manifest. If the two are identical, the commit succeeded and only the storage response was lost. Otherwise the writer
-processes the other manifest and retries with the next number, so every commit takes all earlier commits into account.
-Pruning deletes files only after its own commit. A manifest that a writer has seen before must still exist or be below
-the pruning floor; otherwise the repository has been rolled back.
+Concurrent writers do not need a lock. If the new manifest's name is already taken, the writer reads the existing
+manifest:
+
+* If the two are identical, the commit succeeded and only the storage's response was lost.
+* Otherwise, the writer processes the other manifest and retries with the next number.
+
+Every commit therefore takes all earlier commits into account. Pruning deletes files only after it has made its own
+commit.
+
+A manifest that a writer has seen before must still exist, unless pruning has declared it obsolete (it is below the
+pruning floor). If it has disappeared for any other reason, the repository has been rolled back.
 """
 
 import hashlib
@@ -112,9 +119,10 @@ def require_runs(store: BlobStore, runs: tuple[RunReference, ...]) -> None:
 
 
 def require_seen(repository: Repository, lineage: str, sequence: int, sha256: str) -> bool:
-    """Raise `RepositoryRolledBack` if a manifest that this host has previously read is missing or modified.
+    """Check that a manifest that this host has previously read is still in the repository and unchanged.
 
-    Return False instead if the manifest was pruned or written off as lost.
+    Return False if it was pruned or recorded as lost (written off). Raise `RepositoryRolledBack` if it is missing or
+    modified for any other reason.
     """
     name = object_names.manifest(lineage, sequence)
     try:
@@ -162,12 +170,13 @@ def commit(
     since: int,
     meanwhile: Callable[[Manifest], None],
 ) -> Manifest:
-    """Store the manifest `draft` under the next free sequence number of its lineage.
+    """Append the manifest `draft` to its backup chain (lineage), using the next free sequence number.
 
-    `since` is the highest number that the caller has read. The callback `meanwhile` is called with each later manifest
-    and raises `OvertakenError` if that manifest invalidates the draft. `OvertakenError` is also raised if the number
-    was free only because its manifest had been pruned. Raises `CommitLost` if every attempt conflicts with another
-    commit.
+    Other manifests may have been added after `since`, the highest sequence number that the caller has read. Each of
+    them is passed to the callback `meanwhile`, which raises `OvertakenError` if that manifest invalidates the draft.
+
+    `OvertakenError` is also raised if the chosen number had been used before and its manifest was pruned. `CommitLost`
+    is raised if every attempt conflicts with another commit.
     """
     taken = 0
     for _ in range(ATTEMPTS):
@@ -205,11 +214,12 @@ def _read_or_overtaken(repository: Repository, lineage: str, sequence: int) -> M
 
 
 def _require_followed(repository: Repository, manifest: Manifest) -> None:
-    """Raise `OvertakenError` if later manifests exist and the next one does not link to `manifest`.
+    """Check that a newly stored manifest is really part of the chain. Raise `OvertakenError` if later manifests exist
+    and the next one does not link to `manifest`.
 
-    A writer may be suspended between reading the latest sequence number and creating its manifest. During that time,
-    another writer can use the number and its manifest can be pruned. The name is then free again, but a manifest below
-    the pruning floor is ignored.
+    This can happen if a writer is suspended between reading the latest sequence number and creating its manifest.
+    Meanwhile, another writer uses that number, and pruning later deletes that writer's manifest. The first writer can
+    then create its file, but readers ignore it because its number is in the pruned part of the chain.
     """
     if head_number(repository, manifest.lineage, manifest.sequence) <= manifest.sequence:
         return

@@ -19,7 +19,9 @@ def lineage_id(seed: bytes, cluster_id: str) -> str:
 
 
 def is_of_other_cluster(lineage: str, cluster_id: str) -> bool:
-    """Check whether the lineage ID indicates that the lineage's first backup came from a different etcd cluster ID."""
+    """Check whether a backup chain (lineage) was started by an etcd cluster other than `cluster_id`. This is determined
+    from the chain's ID, which includes a tag derived from the cluster ID of its first backup.
+    """
     head = lineage[:8]
     return bool(cluster_id) and lineage[8:12] == _tag(head, "") and lineage[12:] != _tag(head, cluster_id)
 

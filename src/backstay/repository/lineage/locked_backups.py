@@ -22,11 +22,11 @@ from backstay.text.escapes import escaped
 
 
 def key_needed(repository: Repository, locked: Manifest, purpose: str, *, at: str = "") -> errors.BackstayError:
-    """Return the `KeyUnavailable` error for a search that cannot decrypt the backup `locked` or the change archive
-    after it.
+    """Return the `KeyUnavailable` error for a search that needs a private key to continue. `locked` is the backup that
+    cannot be decrypted, or whose subsequent archived changes cannot be.
 
-    `purpose` completes the sentence "a private key is required to ...". `at` is the `--at` value that selects the best
-    match among the readable backups.
+    `purpose` completes the sentence "a private key is required to ...". `at` is an `--at` value to suggest instead,
+    which selects the best match among the readable backups.
     """
     why = f"none of the available keys can decrypt the backup from {locked.time:%Y-%m-%d %H:%M} UTC"
     writer = repository.trust.writer(locked.writer)
@@ -45,11 +45,13 @@ def key_needed(repository: Repository, locked: Manifest, purpose: str, *, at: st
 
 
 def of_other_history(points: Iterable[Manifest], locked: Sequence[Manifest], known: Manifest) -> Manifest | None:
-    """Return the newest backup in `locked` that may use the same revision numbers as the backup `known` for different
-    changes. `points` must include `known` and all of `locked`.
+    """Return the newest backup in `locked` that may belong to a different revision history than the backup `known`. In
+    a different history, the same revision numbers stand for different changes. `points` must include `known` and all of
+    `locked`.
 
-    A writer compares each backup with its own previous backup and starts a new lineage if etcd was restored in between.
-    However, the writer continues the same lineage if its local state was lost or was reverted together with etcd.
+    Normally, a host detects that etcd was restored by comparing each backup with its previous one, and then starts a
+    new backup chain (lineage). However, if the host's local state was lost or was reverted together with etcd, the host
+    continues the same chain.
     """
     if not locked:
         return None

@@ -21,12 +21,14 @@ from backstay.repository.document_fields import Fields
 
 LONGEST_REASON = 500
 BY_HAND = "0" * 64
-"""The `plan` value of an `Expiry` that records a manual deletion of backups."""
+"""The placeholder in `Expiry.plan` which indicates that the backups were deleted manually."""
 
 
 @dataclass(frozen=True, slots=True)
 class Expiry:
-    """A change that marks backups for deletion after the grace period. `window` is the policy's retention period in seconds."""
+    """A repository change that marks backups for deletion, so that they are pruned after the grace period. `window` is
+    the policy's retention period in seconds.
+    """
 
     points: tuple[int, ...]
     plan: str
@@ -36,10 +38,10 @@ class Expiry:
 
 @dataclass(frozen=True, slots=True)
 class Fade:
-    """A change that allows the revision history of backups to be deleted, leaving only the data at each backup's own
-    revision.
+    """A maintenance change that allows the revision history of some backups to be deleted. Each of these backups then
+    contains only the data as of its own revision.
 
-    History from the last `window` seconds is retained.
+    The history of the last `window` seconds is retained.
     """
 
     points: tuple[int, ...]
@@ -66,14 +68,16 @@ class Row:
 
 @dataclass(frozen=True, slots=True)
 class Merge:
-    """A change that records merged data files. The manifest lists the merged files in the same order as `rows`."""
+    """A repository change that records which data files have been merged. Each row describes one merged file, and the
+    manifest lists these files in the same order.
+    """
 
     rows: tuple[Row, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Floor:
-    """The sequence number and SHA-256 of the oldest manifest that must still exist after pruning."""
+    """The oldest manifest that must still exist after pruning, identified by its sequence number and SHA-256."""
 
     sequence: int
     sha256: str
@@ -81,7 +85,9 @@ class Floor:
 
 @dataclass(frozen=True, slots=True)
 class Sweep:
-    """A change that records pruned backups and the deleted data files, which later manifests must not reference."""
+    """A maintenance record that lists the backups that were pruned and the data files that were deleted. Later
+    manifests must not refer to those files.
+    """
 
     points: tuple[int, ...]
     deleted: tuple[str, ...]
@@ -144,7 +150,8 @@ def decode_change(kind: str, sequence: int, fields: Fields) -> Change:
         elif kind == RECALL:
             change = Recall(points, fields.text("reason", longest=LONGEST_REASON))
         else:
-            # Releases up to commit 6084967 also listed unrelated files that were stored among the data files.
+            # Older backstay versions, up to commit 6084967, also listed unrelated files that were stored among the data
+            # files. Ignore those entries.
             deleted = tuple(filter(object_names.is_run, fields.texts("deleted")))
             change = Sweep(points, deleted, _floor(fields, sequence))
     fields.finish()

@@ -103,7 +103,9 @@ class PointFacts:
 
     @property
     def rule(self) -> CompactionRule:
-        """The rule that selects the backup's key-value records from its data files, reproducing the compaction of the source."""
+        """The rule for deciding which key-value records in the data files belong to this backup. It drops the records
+        that the backed-up etcd had compacted.
+        """
         return CompactionRule(self.compact_revision, self.keeps_tombstones)
 
 
@@ -117,11 +119,14 @@ class Parent:
 
 @dataclass(frozen=True, slots=True)
 class Manifest:
-    """A manifest's public fields and its encrypted private section. `sha256` is the hash of the whole document.
+    """A repository manifest, with its public fields and its encrypted private section. `sha256` is the hash of the
+    whole document.
 
-    Maintenance commits have a `change` but no private section, whereas backups have a private section but no `change`.
-    If `is_state_only` is set (see `point_states`), the backup no longer has history files and can be restored only to
-    its own revision.
+    A manifest records either a backup or a maintenance operation. A backup has a private section and no `change`. A
+    maintenance operation has a `change` and no private section.
+
+    If `is_state_only` is set (see `point_states`), the files with the backup's revision history are gone, so it can be
+    restored only to its own revision.
     """
 
     lineage: str
@@ -142,16 +147,16 @@ class Manifest:
     public: PublicFacts = NO_FACTS
     is_state_only: bool = field(default=False, compare=False)
     may_lack_history: bool = field(default=False, compare=False)
-    """Whether pruning has listed the backup's history files for deletion. They may still exist if the backup was
-    unmarked in time.
+    """Whether a prune has listed the files with this backup's revision history for deletion. The files may still exist
+    if the deletion was cancelled in time.
     """
     replaced: Mapping[str, tuple[RunReference, ...]] = field(default_factory=dict, compare=False, repr=False)
     """The original data files that each merged file replaced, indexed by the merged file's name."""
     fallback: Manifest | None = field(default=None, compare=False, repr=False)
-    """A variant of this backup that also uses data files merged by revoked writers.
+    """An alternative version of this manifest, used if the backup's original data files have been deleted.
 
-    It is used if the original files have been deleted. Digests verify that the merged files contain the correct
-    records.
+    It also refers to merged data files from hosts whose signing keys have been revoked. Digests are used to verify that
+    those files contain the correct records.
     """
 
     @property
@@ -178,7 +183,9 @@ class Manifest:
 
     @property
     def original(self) -> tuple[str, int]:
-        """The lineage and sequence number of this backup or, if it replaces a lost backup, of the lost backup."""
+        """The position of this backup: its lineage (chain of backups) and sequence number. If this backup replaces a
+        lost one, this is the lost backup's position.
+        """
         comparison = self.comparison
         if comparison is None or comparison.outcome is not ComparisonResult.REPLACES or not comparison.other:
             return self.lineage, self.sequence

@@ -31,9 +31,11 @@ maintenance commits.
 
 
 def read_newest(repository: Repository, cluster: str) -> Catalogue | None:
-    """Return a catalogue of the newest backups of `cluster`, or of the only cluster if `cluster` is empty.
+    """Read only the newest backups of `cluster` and return them as a catalogue. If `cluster` is empty, the repository's
+    only cluster is used.
 
-    Return None if the whole catalogue must be read. Storage errors are propagated.
+    Return None if this shortcut is not possible, in which case the caller must read the whole catalogue. Storage errors
+    are propagated.
     """
     try:
         return _read(repository, cluster)
@@ -54,9 +56,9 @@ def _read(repository: Repository, cluster: str) -> Catalogue | None:
 
 
 def _only_lineage(repository: Repository, numbers: Mapping[str, Sequence[int]], cluster: str) -> str | None:
-    """Return the lineage of `cluster`, or None unless there is exactly one.
+    """Return the ID of the cluster's backup chain (lineage) if it has exactly one, otherwise None.
 
-    With several lineages, finding the newest backup requires the timestamps of all backups.
+    With several chains, the newest backup can be found only by reading the timestamps of all backups.
     """
     if cluster and len(numbers) > 1:
         heads = {lineage: read_manifest(repository, lineage, own[-1], None) for lineage, own in numbers.items()}
@@ -65,7 +67,7 @@ def _only_lineage(repository: Repository, numbers: Mapping[str, Sequence[int]], 
 
 
 def _is_usual(lineage: Lineage) -> bool:
-    """Check whether the manifests that were read are sufficient to resolve the newest backup."""
+    """Check whether the newest backup can be determined from the manifests read so far."""
     if lineage.damage is not None or lineage.ignored or not lineage.states.points:
         return False
     newest = lineage.states.points[-1]
@@ -73,7 +75,9 @@ def _is_usual(lineage: Lineage) -> bool:
 
 
 def _begins_well(repository: Repository, lineage: Lineage, first: int) -> bool:
-    """Check whether `first` is valid as the lineage's oldest stored sequence number (see `Floor`)."""
+    """Check whether a backup chain may start at sequence number `first`, meaning that any earlier manifests were pruned
+    rather than lost (see `Floor`).
+    """
     if first == 1:
         return True
     floor = floor_of(lineage.manifests)

@@ -53,7 +53,9 @@ def _row_id(run: str, replaces: Iterable[str]) -> str:
 
 @dataclass(frozen=True, slots=True)
 class PointStates:
-    """The backups of a lineage, grouped by status, with merged data files substituted for the originals."""
+    """The backups of a lineage, grouped by status. If data files have been merged, the backups refer to the merged
+    files instead of the originals.
+    """
 
     points: tuple[Manifest, ...]
     """The retained backups."""
@@ -62,24 +64,25 @@ class PointStates:
     swept: tuple[Manifest, ...]
     """The pruned backups. Their manifests still exist, but their data files may not."""
     marks: Mapping[int, Manifest]
-    """The commit that marked each backup for deletion, or that pruned it if it was not marked, indexed by the backup's
-    sequence number.
+    """Maps a backup's sequence number to the commit that marked the backup for deletion. If a backup was pruned without
+    being marked, the commit that pruned it is used.
     """
     swept_runs: frozenset[str]
-    """The names of all data files that a prune commit has listed for deletion."""
+    """The names of all data files that a prune has recorded in the repository as due for deletion."""
     rows: tuple[MergedRow, ...]
     fades: Mapping[int, Manifest]
-    """The commit that removed each backup's revision history, indexed by the backup's sequence number."""
+    """For each backup whose revision history was removed, the commit that removed it. The key is the backup's sequence number."""
     history_swept: frozenset[int]
     """The sequence numbers of the backups whose revision history has been pruned."""
 
 
 def point_states_of(manifests: Sequence[Manifest], ignored: Sequence[Manifest] = ()) -> PointStates:
-    """Apply the maintenance commits in `manifests`, which must be in sequence order.
+    """Determine the state of each backup by applying the maintenance commits in `manifests`, which must be in sequence
+    order.
 
-    `ignored` manifests have no effect, except that their merged data files are kept as a fallback. Before a writer was
-    revoked, maintenance may have verified one of its merged files and deleted the originals, leaving the merged file as
-    the only source of the records.
+    The `ignored` manifests are not applied, but their merged data files are kept as a fallback. Maintenance may have
+    verified such a file and deleted the originals before the file's writer was revoked. The merged file is then the
+    only remaining source of those records.
     """
     marks: dict[int, Manifest] = {}
     swept: set[int] = set()
@@ -119,8 +122,8 @@ def point_states_of(manifests: Sequence[Manifest], ignored: Sequence[Manifest] =
         if _has_any(backup, swept_runs)
         and (sweep := _history_sweep(backup, swept_runs, recalled.get(backup.sequence, 0))) is not None
     }
-    # If a backup's history was marked for deletion and later pruned, use the time of the mark so that an interrupted
-    # prune can resume immediately.
+    # If a backup's history was marked for deletion and later pruned, use the time at which it was marked. An
+    # interrupted prune can then resume immediately instead of waiting again.
     fades = history_swept | {backup.sequence: fades[backup.sequence] for backup in backups if backup.sequence in fades}
     resolved = [
         _with_warning(without_history(backup) if backup.sequence in fades else backup, swept_runs)
@@ -139,16 +142,17 @@ def point_states_of(manifests: Sequence[Manifest], ignored: Sequence[Manifest] =
 
 
 def _history_sweep(point: Manifest, swept_runs: Mapping[str, Manifest], recalled: int) -> Manifest | None:
-    """Return a prune commit that deleted one of the backup's history files, or None. Only commits after number
-    `recalled`, which last unmarked the backup, are considered.
+    """Return a commit that pruned one of the backup's revision history files, or None.
+
+    `recalled` is the number of the last commit that undid the backup's deletion. Only later commits are considered.
     """
     sweeps = (swept_runs[run.name] for run in point.of_kind(ObjectClass.HISTORY) if run.name in swept_runs)
     return next((sweep for sweep in sweeps if sweep.sequence > recalled), None)
 
 
 def _with_warning(point: Manifest, swept_runs: Mapping[str, Manifest]) -> Manifest:
-    """Set `may_lack_history` if pruning has listed the backup's history files. They may have been deleted even if the
-    backup was later unmarked.
+    """Set `may_lack_history` on a backup if any of its revision history files were selected for pruning. The files may
+    have been deleted even if the backup's deletion was later undone.
     """
     if not _has_any(point, swept_runs):
         return point
@@ -172,7 +176,9 @@ def without_history(point: Manifest) -> Manifest:
 def _read_through(
     point: Manifest, by_first_run: RowsByFirstRun, slots_of: Mapping[str, tuple[SlotReference, ...]]
 ) -> Manifest:
-    """Return the backup with merged data files substituted, and with all key slots required to decrypt its files."""
+    """Return the backup's manifest, adjusted for reading. Data files that have since been merged are replaced by the
+    merged files. All key slots (encrypted data keys) that are required to decrypt the files are added.
+    """
     runs, replaced = _replace_rows(point.runs, by_first_run) if by_first_run else (point.runs, {})
     # 10,000 backups can contain a million file references, but all data files of a key epoch share one tuple of key
     # slots, so process each tuple only once.
@@ -185,7 +191,9 @@ def _read_through(
 
 
 def slots_by_run(manifests: Sequence[Manifest]) -> Mapping[str, tuple[SlotReference, ...]]:
-    """Map each data file to the key slots of the first commit that referenced it."""
+    """Map each data file to the key slots (encrypted copies of the daily keys) listed in the first manifest that
+    referenced the file.
+    """
     found: dict[str, tuple[SlotReference, ...]] = {}
     for manifest in reversed(manifests):
         found.update(dict.fromkeys(map(_NAME, manifest.runs), manifest.slots))
@@ -203,7 +211,9 @@ def rows_of(manifests: Iterable[Manifest]) -> tuple[MergedRow, ...]:
 
 
 type RowsByFirstRun = Mapping[str, Sequence[tuple[int, MergedRow]]]
-"""Merges indexed by the name of the first data file they replace, each paired with its position in commit order."""
+"""An index of data file merges, keyed by the name of the first file that each merge replaces. Each merge is paired with
+its position in commit order.
+"""
 
 
 def rows_by_first_run(rows: Iterable[MergedRow]) -> RowsByFirstRun:
@@ -215,19 +225,22 @@ def rows_by_first_run(rows: Iterable[MergedRow]) -> RowsByFirstRun:
 
 
 def resolve(runs: Sequence[RunReference], by_first_run: RowsByFirstRun) -> tuple[RunReference, ...]:
-    """Substitute each merged data file whose original files all appear consecutively in `runs`. Nested merges are also applied."""
+    """Replace sequences of data files in `runs` with the files into which they were merged. A merged file is used only
+    if all of its original files appear consecutively. Merged files that were later merged again are replaced in the
+    same way.
+    """
     return _replace_rows(runs, by_first_run)[0]
 
 
 def _replace_rows(
     runs: Sequence[RunReference], by_first_run: RowsByFirstRun
 ) -> tuple[tuple[RunReference, ...], Mapping[str, tuple[RunReference, ...]]]:
-    """Apply merges like `resolve`, and also return a mapping from each merged file's name to the data files it
-    replaced.
+    """Replace data files with the merged files that cover them, as `resolve` does. Also return a mapping from each
+    merged file's name to the data files it replaced.
 
     Merges are applied in commit order, so a later merge cannot require files that were pruned because of an earlier
-    merge. A merged file is skipped if its name has already occurred, so the replacements form a tree regardless of who
-    wrote the commits.
+    merge. A merged file is skipped if its name has already occurred. This ensures that the replacements form a tree,
+    regardless of who wrote the commits.
     """
     left, known = list(runs), {run.name for run in runs}
     replaced: dict[str, tuple[RunReference, ...]] = {}
@@ -257,12 +270,13 @@ def index_of_runs(names: Sequence[str], runs: Sequence[RunReference]) -> int | N
 
 
 def as_stored(point: Manifest, stored: Mapping[str, int], proven: Collection[str] = ()) -> Manifest:
-    """Select the data files to read for a backup, using a merged file only if it is verified (`proven`) or an original
-    is missing.
+    """Select the data files to read for a backup. `stored` maps the names of existing files to their sizes, and
+    `proven` identifies the merged files that have been verified.
 
-    Anyone with a writer's key can claim that a merged file is equivalent to the originals, so the originals are
-    preferred while they exist. `stored` maps the names of existing files to their sizes. An unmarked backup whose
-    revision history is incomplete is returned without its history.
+    Anyone with a writer's key can falsely claim that a merged file is equivalent to the original files. A merged file
+    is therefore used only if it has been verified or one of the originals is missing.
+
+    If a backup is not marked for deletion and its revision history is incomplete, it is returned without that history.
     """
     seen = replace(point, runs=_with_originals(point.runs, point, stored, proven))
     if point.fallback is not None and not _has_state(seen, stored):
@@ -273,10 +287,12 @@ def as_stored(point: Manifest, stored: Mapping[str, int], proven: Collection[str
 
 
 def as_promised(point: Manifest, stored: Mapping[str, int]) -> Manifest:
-    """Select data files like `as_stored`, but keep an unmarked backup's missing history files so that `verify` and
-    `repair` report them.
+    """Select the data files that a backup is supposed to have, so that `verify` and `repair` report any that are
+    missing.
 
-    The commits do not record whether those files were pruned before the backup was unmarked or were lost afterwards.
+    This differs from `as_stored` for a backup that was marked for deletion and then unmarked: its revision history
+    files stay in the list even if they are missing. They may have been pruned while it was marked, or lost afterwards,
+    and the commits do not record which.
     """
     return as_stored(replace(point, may_lack_history=False), stored)
 
@@ -284,7 +300,8 @@ def as_promised(point: Manifest, stored: Mapping[str, int]) -> Manifest:
 def replaced_by(
     row: MergedRow, point: Manifest, stored: Mapping[str, int], proven: Collection[str]
 ) -> tuple[RunReference, ...]:
-    """Return the data files of the backup that the merged file of `row` replaces and must be equivalent to.
+    """Return the backup's data files that the merged file in `row` replaces. The merged file must contain the
+    equivalent of these files.
 
     The files are selected as in `as_stored`. The result is empty if the merge does not apply to this backup or if some
     of the files no longer exist.
@@ -299,7 +316,9 @@ def replaced_by(
 def _with_originals(
     runs: Sequence[RunReference], point: Manifest, stored: Mapping[str, int], proven: Collection[str]
 ) -> tuple[RunReference, ...]:
-    """Return `runs` with each unverified merged file expanded into its original data files, if they still exist."""
+    """Return the list of data files (`runs`), preferring original files to merged files that have not been verified.
+    Such a merged file is replaced by the files that it was merged from, provided that they still exist.
+    """
     there = {
         run.name
         for references in (point.runs, *point.replaced.values())
@@ -322,7 +341,9 @@ def _with_originals(
 
 
 def still_readable(states: PointStates, stored: Mapping[str, int]) -> tuple[Manifest, ...]:
-    """Return the pruned backups whose data files, apart from revision history, still exist."""
+    """Return the backups that were pruned but can still be read because their data files exist. Files that contain only
+    revision history are not required.
+    """
     return tuple(manifest for manifest in states.swept if _has_state(as_stored(manifest, stored), stored))
 
 

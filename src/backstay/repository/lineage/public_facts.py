@@ -19,8 +19,8 @@ class PublicFacts(NamedTuple):
     comparison: Comparison | None = None
     assessment: Assessment = NOT_ASSESSED
     extra: bool = False
-    """Whether this is an extra (unscheduled) backup. Use `extra_backups` instead of reading this field, because it also
-    handles format 1.
+    """Whether this is an extra (unscheduled) backup. Call `extra_backups` instead of reading this field, because that
+    function also recognises extra backups in repository format 1.
     """
 
 

@@ -110,8 +110,8 @@ def _slot(fields: Fields) -> SlotReference:
 
 
 class _Repeated:
-    """A decoder for data file lists that caches the previous list, minus its last entries, because most lists share
-    that prefix.
+    """A decoder for lists of data files. Most lists start with the same entries as the previous one, so the decoder
+    caches all but the last few entries of the previous list.
     """
 
     def __init__(self) -> None:
@@ -130,13 +130,18 @@ class _Repeated:
 
 _BETWEEN = b"},{"
 _CHANGING = 3
-"""The number of trailing data files that change with each backup: archive notes, metadata entries and control-plane files."""
+"""The number of entries at the end of a manifest's file list that change with each backup: the change archive's
+metadata, the metadata entries and the control-plane files.
+"""
 _STATES, _HISTORIES = _Repeated(), _Repeated()
 
 
 def _runs_of(text: bytes) -> tuple[RunReference, ...]:
-    """Decode a list of data files. The state files and history files are decoded separately because new state files are
-    inserted before the history files.
+    """Decode a manifest's list of data files.
+
+    The files with current data and the files with revision history are decoded separately. Each decoder caches the
+    start of its previous list, and new data files are inserted before the history files, so the combined list would
+    change in the middle.
     """
     states, found, histories = text.partition(_BETWEEN + _HISTORY)
     return _STATES.runs_of(states) + (_HISTORIES.runs_of(_HISTORY + histories) if found else ())

@@ -17,7 +17,9 @@ lazy from backstay.durable import LocalDisk, rewrite
 
 _SIZE, _MODE = 32, 0o600
 _WORTH_SAVING = 500
-"""The minimum number of new manifests for saving the cache. Below this, verifying them again is faster than writing the file."""
+"""The cache is saved only if at least this many manifests are new. With fewer, verifying them again is faster than
+writing the file.
+"""
 
 
 class CheckedManifests:

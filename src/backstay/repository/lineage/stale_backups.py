@@ -11,8 +11,10 @@ from backstay.repository.repository import Repository
 
 
 def without_outdated(repository: Repository, points: Sequence[Manifest]) -> list[Manifest]:
-    """Return `points`, which must be ordered oldest first, without outdated backups. A backup that is marked as stale
-    is kept only if its data is known to be at least as recent as the preceding backup's.
+    """Filter out the backups that may contain outdated data. `points` must be ordered oldest first.
+
+    A backup is marked as stale if it may lack acknowledged writes, for example because it came from a member without
+    quorum. Such a backup is kept only if its data is known to be at least as recent as the preceding backup's.
     """
     kept: list[Manifest] = []
     best: dict[str, Manifest] = {}
@@ -25,9 +27,10 @@ def without_outdated(repository: Repository, points: Sequence[Manifest]) -> list
 
 
 def hidden_by_stale(points: Sequence[Manifest]) -> set[str]:
-    """Return the IDs of the backups that may contain the newest data if the latest backup is stale.
+    """Return the IDs of the backups that may contain the newest data when the latest backup is stale, meaning that its
+    data may be older than its timestamp suggests.
 
-    These are the last backup that is not stale and each host's latest backup since then.
+    The candidates are the last backup that is not stale, and the latest backup that each host has taken since then.
     """
     hidden: dict[str, str] = {}
     for point in reversed(points):

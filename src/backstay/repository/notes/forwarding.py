@@ -1,9 +1,12 @@
-"""The forwarding note, which `copy --switch` leaves at the old location of a repository.
+"""The forwarding note, which `copy --switch` leaves at a repository's old location to record where it has moved.
 
     moved/<repository>
 
-Readers report the note but never follow it, because a stolen host key could otherwise redirect a recovery. The note describes one
-location, so it is never copied. Its name contains the repository ID so that it does not apply to a new repository there.
+Commands report the new location but never switch to it automatically. Otherwise, an attacker with a stolen host key
+could redirect a recovery.
+
+The note applies only to the location where it is stored, so it is never copied. Its name contains the repository ID, so
+that it does not affect a new repository at that location.
 """
 
 from datetime import datetime
@@ -47,7 +50,9 @@ def put_forwarding(repository: Repository, location: str, key: SigningKey, now: 
 
 
 def remove_forwarding(repository: Repository) -> None:
-    """Delete the forwarding note, or empty it if the credentials do not allow deleting objects. Storage errors are propagated."""
+    """Delete the note that records the repository's new location. If the credentials do not allow deleting objects,
+    overwrite the note with an empty one. Storage errors are propagated.
+    """
     if read_forwarding(repository) is None:
         return
     try:

@@ -26,7 +26,9 @@ class Dated(Protocol):
 
 
 Signer = Callable[[Repository, str], "str | None"]
-"""A function that returns the label of a public key's owner, or None if notes signed with that key are to be ignored."""
+"""A function that identifies the signer of a note in the repository. It returns the label of the public key's owner, or
+None if notes signed with that key must be ignored.
+"""
 
 
 def writer(repository: Repository, key: str) -> str | None:
@@ -43,12 +45,14 @@ def read_notes[Note: Dated](
     decode: Callable[[Fields, str], Note],
     signer: Signer = writer,
 ) -> tuple[tuple[str, Note], ...]:
-    """Return (object name, note) pairs, oldest first, for the notes of this kind under `prefix` whose names match
-    `name`.
+    """Read the signed notes of one kind, such as tags, and return (object name, note) pairs, oldest first. Only objects
+    under `prefix` that match the pattern `name` are read.
 
-    `decode` is called with the fields and the signer's label. Notes that are corrupt, untrusted or concurrently deleted
-    are skipped. Storage errors are propagated. `RepositoryNewer` is also propagated, because skipping a newer tag would
-    make its name resolve to an older backup.
+    `decode` is called with a note's fields and the signer's label. Notes that are corrupt, untrusted or concurrently
+    deleted are skipped. Storage errors are propagated.
+
+    A note in a newer format raises `RepositoryNewer`. If such a tag were skipped, its name would resolve to an older
+    backup.
     """
 
     def signed_note(where: str, data: bytes) -> tuple[str, Note | None]:
@@ -66,7 +70,7 @@ def read_notes[Note: Dated](
     for blob_name, decoded in zip(listed, repository.read_documents(listed, signed_note), strict=True):
         try:
             key, note = decoded()
-            # The signer may have been revoked since the note was decoded.
+            # Check the signer again, because its key may have been revoked since the note was decoded.
             if note is not None and signer(repository, key) is not None:
                 found.append((blob_name, note))
         except INVALID:

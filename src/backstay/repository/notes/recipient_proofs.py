@@ -45,7 +45,9 @@ class EpochProof:
 
 @dataclass(frozen=True, slots=True)
 class RecipientProof:
-    """The number of key epochs that a recipient's private key could decrypt, and the total number of epochs."""
+    """The result of testing a recipient's private key: how many of the repository's encryption keys (one per epoch) it
+    could decrypt, and how many there are.
+    """
 
     recipient: str
     opened: int

@@ -2,9 +2,12 @@
 
     releases/5d1c9f3a77e2b014
 
-A release is needed if no later manifest confirms that it continues a backup's revision history (see `history.proof`).
-It records either a later comparison of the backups or an operator's decision. Any writer may sign a comparison, but a
-decision requires maintenance rights. An invalid release is ignored, so its backups are retained.
+A backup can normally expire once a later backup's manifest confirms that etcd's revision history continued from it (see
+`history.proof`). If there is no such manifest, the backup needs a release.
+
+A release records either a comparison of the backups that was made afterwards, or an operator's decision. Any host that
+can write backups may sign a comparison, but signing a decision requires maintenance rights. An invalid release is
+ignored, so its backups are retained.
 """
 
 import re
@@ -26,10 +29,10 @@ _NAME = re.compile(rf"{object_names.RELEASES}[0-9a-f]{{16}}")
 
 
 class Release(NamedTuple):
-    """A stored note that allows backups to expire.
+    """A note in the repository that allows the listed backups to expire.
 
-    `compared_with` is the ID of the later backup whose comparison found no history break. It is empty if an operator
-    released the backups manually.
+    If a later backup was compared with them and showed no data loss, `compared_with` is the ID of that backup. It is
+    empty if an operator allowed the backups to expire manually.
     """
 
     time: datetime
@@ -37,11 +40,13 @@ class Release(NamedTuple):
     compared_with: str = ""
     reason: str = ""
     most_keys_back: str = ""
-    """The ID of a retention hold that was set after a mass deletion. Its warning is resolved because at least 90% of
-    the keys have been restored.
+    """The ID of a retention hold whose mass deletion warning is now resolved, because at least 90% of the deleted keys
+    have been restored.
     """
     all_keys_back: str = ""
-    """The ID of a retention hold that was set after a history break. All keys in the released backups have since been restored."""
+    """The ID of a retention hold that was set after data loss (a history break). The loss has been undone: all keys in
+    the backups that this note allows to expire have since been restored.
+    """
     accepted: Acceptance | None = None
     """The data loss that an operator acknowledged. It is recorded here so that it can later be applied to the
     repositories that were unreachable at the time.
@@ -49,13 +54,15 @@ class Release(NamedTuple):
 
 
 def put_release(repository: Repository, release: Release, key: SigningKey, entropy: Entropy) -> None:
-    """Sign and store a note that allows backups to expire. Storage errors are propagated."""
+    """Sign and store a release, which is a document that allows specific backups to expire. Storage errors are propagated."""
     document = repository.head_of(_KIND) | encode_fields(release)
     put_once(repository.store, f"{object_names.RELEASES}{entropy(8).hex()}", sign_document(document, key))
 
 
 def read_releases(repository: Repository) -> Iterable[Release]:
-    """Return the valid notes that allow backups to expire, oldest first. Storage errors are propagated."""
+    """Return the valid releases, oldest first. A release is a signed note that allows backups to expire. Storage errors
+    are propagated.
+    """
     notes = read_notes(repository, object_names.RELEASES, _NAME, _KIND, _decode, _signer)
     return [note.release for _, note in notes if note.release.compared_with or _may_decide(repository, note.key)]
 

@@ -24,8 +24,8 @@ _KIND = "silence"
 
 
 class Silence(NamedTuple):
-    """An alert silence that `user` created on `host` at `time`. A note with `until` equal to `time` cancels the
-    previous silence.
+    """An alert silence that `user` created on `host` at `time`. To cancel the previous silence, a new one is stored
+    that ends immediately (`until` equals `time`).
     """
 
     time: datetime
@@ -60,7 +60,9 @@ def fetch_silence(store: BlobStore, cluster: str) -> bytes:
 
 
 def verify_silence(repository: Repository, cluster: str, data: bytes) -> Silence | None:
-    """Decode a silence note. Return None unless a trusted host signed it for this repository and cluster."""
+    """Decode the stored record of an alert silence. Return None unless a trusted host signed it for this repository and
+    cluster.
+    """
     if not data:
         return None
     try:
@@ -75,7 +77,9 @@ def verify_silence(repository: Repository, cluster: str, data: bytes) -> Silence
 
 
 def read_silence(repository: Repository, cluster: str) -> Silence | None:
-    """Return the cluster's verified silence note, which may have expired. Storage errors are propagated."""
+    """Read and verify the note that silences the cluster's alerts. The note is returned even if it has expired. Storage
+    errors are propagated.
+    """
     return verify_silence(repository, cluster, fetch_silence(repository.store, cluster))
 
 

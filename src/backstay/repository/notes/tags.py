@@ -106,8 +106,11 @@ def tags_by_point(tags: Sequence[Tag]) -> Mapping[str, tuple[str, ...]]:
 
 
 def all_tags(manifest: Manifest, facts: PointFacts | None, given: Sequence[str]) -> tuple[str, ...]:
-    """Return all tags of a backup: `extra-backup` if the manifest marks it as one, its original tags if they can be
-    decrypted, and the tags added later with `backstay tag` (`given`).
+    """Return all tags of a backup:
+
+    * `extra-backup`, if the manifest marks it as an extra (unscheduled) backup
+    * the tags set when the backup was taken, if they can be decrypted
+    * the tags in `given`, which were added later with `backstay tag`
     """
     kind = [EXTRA_TAG] if manifest.public.extra else []
     return tuple(dict.fromkeys((*kind, *(facts.tags if facts is not None else ()), *given)))

@@ -33,9 +33,10 @@ _NOTICES_KEPT = timedelta(days=30)
 
 @dataclass(frozen=True, slots=True)
 class Heartbeat:
-    """A record that a host was running at `time`.
+    """A heartbeat, which shows that a host was running at `time`.
 
-    `saved` is the time of the host's last backup, and `alerts` lists the alerts that it has sent and not yet resolved.
+    The `saved` field is the time of the host's last backup. `alerts` lists the alerts that the host has sent and not
+    yet resolved.
     """
 
     time: datetime
@@ -91,8 +92,8 @@ class TurnNotes:
         return {heartbeat.host: heartbeat for _, heartbeat in notes}
 
     def put_heartbeat(self, heartbeat: Heartbeat, key: SigningKey) -> None:
-        """Store a heartbeat and delete the other heartbeats signed with the same key, because an incorrect clock may
-        have given one a later timestamp.
+        """Store a heartbeat and delete all other heartbeats signed with the same key. Even heartbeats with a later
+        timestamp are deleted, because they may have been written while the clock was wrong.
         """
         own = f"{self._hosts}{_short_hash(key.public)}-"
         name = own + _stamp(heartbeat.time)
@@ -105,13 +106,14 @@ class TurnNotes:
         self._delete(other for other in self._names(own) if other != name)
 
     def claim(self, lineage: str, after: datetime, number: int, now: datetime, key: SigningKey) -> Claim | None:
-        """Claim the next backup after the backup taken at `after`. If another host claimed it first, return that host's
-        valid claim.
+        """Claim the next backup for this host, so that the other hosts do not also take it. `after` is the time of the
+        previous backup. If another host already has a valid claim, return that claim.
         """
         return self._claim(f"{self._claims}{_stamp(after)}-{lineage}-{number}", now, key)
 
     def claim_notice(self, create_revision: int, noticed: datetime, key: SigningKey) -> Claim | None:
-        """Claim the notification about a deleted namespace, or return the claim of a host that claimed it first.
+        """Claim the task of sending the notification about a deleted namespace. If another host has already claimed the
+        task, return that host's claim.
 
         The namespace is identified by its creation revision so that its name is not exposed in storage.
         """
@@ -122,12 +124,14 @@ class TurnNotes:
         self._claim(f"{self._notices}archived-{archived.backup}-{archived.first}-{archived.last}", now, key)
 
     def claim_auth_state(self, state: str, now: datetime, key: SigningKey) -> Claim | None:
-        """Record the given `state` of etcd's users and roles. If another host recorded it first, return that host's claim."""
+        """Record that this host has seen the given `state` of etcd's users and roles. If another host recorded the same
+        state first, return that host's record.
+        """
         return self._claim(f"{self._notices}auth-state-{state}", now, key)
 
     def claim_auth_backup(self, now: datetime, key: SigningKey) -> Claim | None:
-        """Claim the backup triggered by a change to users or roles. If one was already claimed within the last hour,
-        return that claim.
+        """Claim the task of taking a backup after a change to etcd's users or roles, so that only one host takes it. If
+        a host has already claimed the task within the last hour, return that claim.
         """
         hour = timedelta(hours=1)
         previous, current = (
@@ -138,7 +142,9 @@ class TurnNotes:
         return recent or self._claim(current, now, key)
 
     def read_archived(self, lineage: str, revisions: Collection[int]) -> Iterator[ArchivedRange]:
-        """Yield the published change archive ranges that include the change after any of `revisions`."""
+        """Yield the revision ranges that hosts have announced as archived. A range is included if it contains one of
+        `revisions` and also the revision that follows it.
+        """
         for name in self._names(f"{self._notices}archived-{lineage}-"):
             if (parts := _ARCHIVED.search(name)) is None:
                 continue

@@ -24,8 +24,8 @@ LEVELS = ("listed", "intact", "authentic", "coherent", "rebuilt", "drilled")
 DRILLED = LEVELS[-1]
 """The level that requires a real etcd."""
 SAME_FILE = " on an identical file"
-"""A suffix for the etcd description in `Fact.engine`. It means that etcd was not started on this restore, but on an
-identical file (with the same SHA-256) restored from another repository.
+"""The suffix added to the etcd description in `Fact.engine` when a drill's result is reused. etcd was not started on
+this restored file, but on an identical one (with the same SHA-256) that was restored from another repository.
 """
 
 PREFIX = "facts/"
@@ -102,10 +102,11 @@ def newest_by_point(facts: Sequence[Fact]) -> Mapping[str, tuple[Fact, PointFact
 
 
 def unresolved_failures(facts: Sequence[Fact]) -> Mapping[str, tuple[Fact, PointFact]]:
-    """Map each backup to its last failed verification, unless a later verification reached a higher level. Failed
-    drills are excluded.
+    """Map each backup to its last failed verification, if that failure is unresolved. Failed drills (restore tests) are
+    not included.
 
-    Passing at a lower level does not clear a failure because it does not repeat the check that failed.
+    A failure is resolved only when a later verification reaches a higher level than the failed one did. Passing at a
+    lower level is not enough, because it does not repeat the check that failed.
     """
     failed: dict[str, tuple[Fact, PointFact]] = {}
     for fact in facts:

@@ -1,10 +1,10 @@
-"""Write-offs: signed lists of lost or corrupt files that `backstay repair` could not recover and an operator has
-acknowledged.
+"""Write-offs: signed lists of files that an operator has acknowledged as lost. These are missing or corrupt files that
+`backstay repair` could not recover.
 
     write-offs/5d1c9f3a77e2b014
 
-Readers load them only when they encounter corruption. A write-off does not give a maintenance host any additional
-privileges, because it neither hides a backup nor permits a deletion.
+The lists are loaded only when a reader encounters corruption. A write-off neither hides a backup nor permits a
+deletion, so creating one does not give a maintenance host any additional privileges.
 """
 
 import re
@@ -28,7 +28,9 @@ class _WriteOff(NamedTuple):
 
 
 def written_off(repository: Repository) -> Losses:
-    """Return the combined losses from all valid write-offs. The result is cached. Storage errors are propagated."""
+    """Return everything that valid write-off notes in the repository have declared lost. The result is cached. Storage
+    errors are propagated.
+    """
     if repository.losses is None:
         losses = Losses()
         for _, note in read_notes(repository, object_names.WRITE_OFFS, _NAME, _KIND, _decode, _signer):
@@ -55,7 +57,9 @@ def put_write_off(repository: Repository, losses: Losses, key: SigningKey, *, no
 
 
 def countersign(repository: Repository, root: SigningKey, *, now: datetime, entropy: Entropy) -> None:
-    """Re-sign all write-offs with the root key so that they remain valid if their original signer loses its maintenance rights."""
+    """Sign all write-offs (the acknowledged lists of lost files) again with the root key. They then remain valid even
+    if the host that originally signed them loses its maintenance rights.
+    """
     put_write_off(repository, written_off(repository), root, now=now, entropy=entropy)
 
 

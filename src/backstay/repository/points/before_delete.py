@@ -101,8 +101,8 @@ def _not_deleted(timeline: Timeline, name: str, item: KeyValue, *, only_backups:
 
 
 def _unreadable(timeline: Timeline, name: str, item: KeyValue, versions: list[Version]) -> errors.BackstayError:
-    """Return the error to raise when backstay cannot determine when an object's deletion began. It lists the last
-    restore point of the object's most recent versions.
+    """Return the error to raise when backstay cannot determine when an object's deletion began. For each of the
+    object's most recent versions, the error lists the last restore point that contains that version.
     """
     states: dict[int, str] = {}
     for version, state in versions:

@@ -10,8 +10,8 @@ from backstay.repository.repository import Repository
 
 
 def read_candidates(repository: Repository, at: str, cluster: str) -> Catalogue:
-    """Return the catalogue to pass to `choose(..., at)`, which may omit old backups. Corruption is reported in
-    `Catalogue.damage` rather than raised.
+    """Read enough of the catalogue for `choose` to select the backup specified by `at`. Old backups may be omitted.
+    Corruption is reported in `Catalogue.damage` rather than raised.
     """
     newest = read_newest(repository, cluster) if at == LATEST else None
     return newest if newest is not None else read_catalogue(repository)

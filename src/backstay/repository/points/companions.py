@@ -109,8 +109,8 @@ class CopiedCompanions:
 
 @dataclass(frozen=True, slots=True)
 class StoredCompanions:
-    """The control-plane files that a writer last stored. `run` is the data file that contains them, and `base` is the
-    name of the full backup file that was current at the time.
+    """The control-plane files that a backup host stored most recently. `run` is the data file that contains them.
+    `base` is the name of the data file of the full backup that was current at the time.
     """
 
     digest: str
@@ -126,9 +126,10 @@ class CompanionsDraft:
     stored: StoredCompanions | None = None
 
     def reusable(self, base: str) -> RunReference | None:
-        """Return the stored data file if it can be reused, which requires the same content and the same full backup.
+        """Return the data file that already holds these control-plane files, or None if a new one must be written.
 
-        Each full backup gets a new data file, so the control-plane files are never older than the full backup.
+        The file is reused only if its content is unchanged and it belongs to the same full backup (`base`). The stored
+        control-plane files are therefore never older than the full backup.
         """
         stored = self.stored
         same = stored is not None and (stored.digest, stored.base) == (self.wanted.digest, base)

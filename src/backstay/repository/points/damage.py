@@ -1,6 +1,7 @@
 """Determine which backups are affected by reported corruption.
 
-Corruption reports and write-offs only identify the files to check; the result depends on the files' actual content.
+The files to check are those that have been reported as corrupt or recorded as lost. These reports are not taken as
+proof: the result depends on the actual content of the files.
 """
 
 from collections.abc import Sequence
@@ -16,7 +17,7 @@ lazy from backstay.repository.lineage.point_states import as_stored
 lazy from backstay.repository.notes.write_offs import written_off
 
 ESSENTIAL = (ObjectClass.BASE, ObjectClass.STATE, ObjectClass.MERGED, ObjectClass.ENTRIES)
-"""The classes of data files without which a backup cannot be restored at all."""
+"""The classes of data files that every restore needs. If one of these files is lost, the backup cannot be restored at all."""
 OPTIONAL = (ObjectClass.LOG, ObjectClass.COMPANIONS)
 """The classes of data files that are not required to restore etcd's data."""
 _NO_HASH = "0" * 64
@@ -36,10 +37,12 @@ def expected_sha256(repository: Repository, file: Reference) -> str:
 
 
 def needed_slots(repository: Repository, point: Manifest) -> list[SlotReference]:
-    """Return the key slots that a backup requires.
+    """Return the key slots that a backup requires. A key slot is a copy of a data key that is encrypted for one
+    recipient.
 
-    A slot is required if it belongs to a current recipient and its hash is in the manifest or in a later signed note. A
-    slot that is known only from a note has a placeholder size and hash; use `expected_sha256` to get its hash.
+    Only the slots of current recipients are required, and only if their hash is recorded in the manifest or in a later
+    signed note. A slot that is recorded only in a note is returned with a placeholder size and hash. Use
+    `expected_sha256` to get its real hash.
     """
     listed = {slot.name: slot for slot in point.slots}
     needed = []
@@ -54,7 +57,9 @@ def needed_slots(repository: Repository, point: Manifest) -> list[SlotReference]
 
 
 def is_accepted_loss(repository: Repository, file: Reference) -> bool:
-    """Check whether `file` was written off as lost and its backups can be restored without it."""
+    """Check whether `file` has been recorded as permanently lost and is optional, meaning that the backups that use it
+    can be restored without it.
+    """
     return isinstance(file, RunReference) and file.kind in OPTIONAL and file.name in written_off(repository).files
 
 

@@ -1,4 +1,6 @@
-"""Types used to create a backup: its metadata, its writer, its position in a lineage and the committed result."""
+"""Types used to create a backup: its metadata, its writer, its position in the cluster's chain of backups (lineage) and
+the committed result.
+"""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -36,20 +38,26 @@ class BackupDraft:
     tags: tuple[str, ...] = ()
     companions: CompanionsDraft | None = None
     lineage: str = ""
-    """The lineage to continue if the writer has no record of a previous backup. If empty, the cluster's newest lineage is used."""
+    """The chain of backups (lineage) to add this backup to, if the host has no record of its previous backup. If empty,
+    the cluster's newest lineage is used.
+    """
     differs: str = ""
     """The reason why the source does not continue the previous backup, if the caller knows one. If set, the backup
     starts a new lineage.
     """
     next_lineage: str = ""
-    """The lineage to use if `differs` is set, which other hosts may already have started. If empty, a new lineage is created."""
+    """The ID of the lineage (chain of backups) to switch to if this backup does not continue the previous one (see
+    `differs`). Other hosts may already have started that lineage. If the ID is empty, a new lineage is created.
+    """
     public: PublicFacts = NO_FACTS
-    """The caller's findings, which are stored in the manifest's public fields. If the caller provides no comparison,
-    the backup is recorded as compared as long as the writer has a record of the previous backup.
+    """What the caller has determined about the backup, to be stored in the manifest's public fields.
+
+    This may include the result of a comparison with an earlier backup. If it does not, the backup is still recorded as
+    compared, provided that the writer has a record of the previous backup.
     """
     archived: Callable[[WriterMemory, int], Archived | None] = _no_archive
-    """A callback that returns the archived records between the previous backup and a revision, or None if some are
-    missing from the change archive.
+    """A callback that reads the change archive from the previous backup up to a given revision. It returns the records,
+    or None if any are missing.
     """
     confirm: Callable[[], None] = _nothing
     """A callback that raises an exception if the backup must be aborted. It is called just before the commit, and again
@@ -79,8 +87,8 @@ class Writer:
 
 @dataclass(frozen=True, slots=True)
 class LineageTip:
-    """The end of the lineage to which a new backup is appended. `since` is the highest sequence number that the writer
-    has read.
+    """The position in a lineage (chain of backups) at which a new backup is appended. `since` is the highest manifest
+    sequence number that the writer has read.
     """
 
     lineage: str

@@ -48,5 +48,5 @@ def extra_backup_warning(repository: Repository, point: Manifest) -> str:
 
 
 def tagged_as_extra(repository: Repository) -> frozenset[str]:
-    """Return the IDs of the backups tagged `extra-backup`. The tag is significant only for format 1 backups."""
+    """Return the IDs of the backups tagged `extra-backup`. This tag matters only for backups in repository format 1."""
     return frozenset(point for tag in read_tags(repository) if tag.text == EXTRA_TAG for point in tag.points)

@@ -33,7 +33,9 @@ class BaseRule:
     is_readable: bool = False
     """Whether the writer must be able to decrypt the new backup."""
     kept_epochs: Collection[EpochId] = ()
-    """The earlier key epochs whose keys the writer still holds, so that the new backup may depend on files encrypted with them."""
+    """The earlier encryption keys (key epochs) that this host still holds. The new backup may depend on files that were
+    encrypted with them.
+    """
     forced: str = ""
     """The caller's reason for forcing a full backup, if any."""
 
@@ -51,7 +53,9 @@ class BaseRule:
 
 
 def swept_since(repository: Repository, memory: WriterMemory) -> str:
-    """Return the reason why a deletion since the last backup prevents an incremental backup, or an empty string if none does."""
+    """Check whether anything has been deleted from the repository since the last backup that rules out an incremental
+    backup. Return the reason, or an empty string if there was no such deletion.
+    """
     if not require_seen(repository, memory.lineage, memory.sequence, memory.head):
         return "maintenance has deleted the record of the last backup"
     try:
@@ -62,7 +66,8 @@ def swept_since(repository: Repository, memory: WriterMemory) -> str:
             return "the repository has been repaired since the last backup"
         raise
     if any(is_by_hand(manifest.change) for manifest in following):
-        # Otherwise the deleted backup's files would be kept for as long as the new backup.
+        # Take a full backup, because an incremental backup would depend on the deleted backup's files and keep them in
+        # storage.
         return "a backup was deleted manually"
     declared = {
         name for manifest in following if isinstance(manifest.change, Sweep) for name in manifest.change.deleted
@@ -91,8 +96,10 @@ def lost_run(repository: Repository, memory: WriterMemory) -> str:
 
 
 def earlier_key(repository: Repository, memory: WriterMemory, epoch: EpochKey | None, kept: Collection[EpochId]) -> str:
-    """Return the reason why a writer with the keys `epoch` and `kept` could not read an incremental backup, or an empty
-    string if it could.
+    """Check whether this host could decrypt the next backup if that backup were incremental. Return the reason if it
+    could not, or an empty string if it could.
+
+    `epoch` is the host's current encryption key, and `kept` lists the earlier keys that it still has.
     """
     if epoch is None:
         return ""
@@ -103,10 +110,10 @@ def earlier_key(repository: Repository, memory: WriterMemory, epoch: EpochKey | 
 
 
 def newest_lineage(repository: Repository, cluster: str, cluster_id: str) -> str:
-    """Return the cluster's newest lineage, or an empty string if it has none or that lineage's manifest chain is
-    broken.
+    """Return the ID of the cluster's newest lineage (chain of backups). Return an empty string if the cluster has no
+    lineage, or if the manifest chain of the newest one is broken.
 
-    `cluster_id` is the etcd cluster ID, if known, which distinguishes clusters that have the same name.
+    `cluster_id` is the etcd cluster ID, if known. It distinguishes clusters that have the same name.
 
     Raises `RepositoryRolledBack` or `RepositoryNewer`. Other corruption in old backups does not prevent a new backup.
     """

@@ -29,7 +29,9 @@ from backstay.runtime import native
 lazy from backstay.repository.points.native_records import deleted_keys, streamed_fields, streamed_records
 
 _NEAR_FRAMES = 4
-"""The number of frames that can be read sequentially at about the same cost as one more lookup in every data file."""
+"""The largest gap, in frames, that is read through instead of skipped. Reading this many frames sequentially costs
+about as much as a new lookup in every data file.
+"""
 _CACHE_BYTES, _CACHE_BYTES_PER_RUN = 48 << 20, 1 << 20
 _SMALL_BYTES = 256 << 10
 """The total data file size up to which reading a backup is too fast to benefit from threads."""
@@ -60,7 +62,8 @@ class PointView:
 
         An empty `end` means no upper bound. Keys that `seek` skips are omitted.
         """
-        # For a restore point in the change archive, the data files extend beyond this revision.
+        # The revision check is needed because, for a restore point in the change archive, the data files also contain
+        # later revisions.
         if at == self.revision and self.point.has_digest:
             records = self._state(first, end, seek) if first or end or seek else self._whole(is_state=True)
             return (record for record in records if not record.tombstone)
@@ -69,9 +72,9 @@ class PointView:
     def records(
         self, first: bytes = b"", end: bytes = b"", seek: Seek | None = None, *, since: int = 0
     ) -> Iterator[StoredRecord]:
-        """Yield all puts and deletions for the keys in [`first`, `end`) that `seek` does not skip, in key order.
+        """Yield all puts and deletions for the keys in [`first`, `end`), in key order.
 
-        Records older than revision `since` may be omitted.
+        The optional `seek` function selects keys to skip. Records older than revision `since` may be omitted.
         """
         readers = [reader for reader in self._readers if since <= 1 or reader.footer.end >= since]
         if first or end or seek:
@@ -119,7 +122,9 @@ class PointView:
             yield first, last
 
     def shares_base(self, other: PointView) -> bool:
-        """Check whether both views are complete backups based on the same full backup, which `differing` requires."""
+        """Check whether both views are complete backups that build on the same full backup. `differing` can compare two
+        views only if this is true.
+        """
         return self.point.has_digest and other.point.has_digest and self._chain[0].name == other._chain[0].name
 
     def differing(
@@ -183,8 +188,8 @@ class PointView:
         return view._if_alive(found)
 
     def _for_state(self, at: int, *, may_read: bool) -> PointView:
-        """Return a view that is only guaranteed to contain the data at revision `at`. After a day of changes, it needs
-        far fewer data files.
+        """Return a view for reading the data at revision `at`. Other revisions may be missing from it. If the backup
+        covers a day of changes, this view needs far fewer data files than the full view.
         """
         if (view := self._states.get(at)) is not None:
             return view

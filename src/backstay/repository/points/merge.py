@@ -78,7 +78,9 @@ def state(records: Iterable[StoredRecord], revision: int, vanished: Set[tuple[in
 
 
 def compacted_entries(entries: Iterable[BucketElement], revision: int) -> Iterator[BucketElement]:
-    """Return the entries of the buckets other than `key`, updated as if the source had been compacted at `revision`."""
+    """Return the entries of all bbolt buckets except the `key` bucket, with the metadata changed to show a compaction
+    at `revision`.
+    """
     found = {(element.bucket, element.key): element for element in entries}
     value = mvcc.encode_revision(mvcc.RevisionKey(Revision(revision), 0))
     for key in (schema.SCHEDULED_COMPACT, schema.FINISHED_COMPACT):

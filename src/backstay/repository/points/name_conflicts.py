@@ -23,8 +23,8 @@ _FEWEST = 10
 
 
 def conflicting_clusters(repository: Repository, points: Sequence[Manifest]) -> str:
-    """Describe the IDs and endpoints of two clusters that both produced backups in `points`, which must be sorted
-    oldest first.
+    """Detect backups from two different clusters in `points`, and describe the ID and endpoint of each cluster.
+    `points` must be sorted oldest first.
 
     Return an empty string if all backups come from one cluster or if they cannot be decrypted.
     """
@@ -52,10 +52,12 @@ def conflicting_clusters(repository: Repository, points: Sequence[Manifest]) -> 
 
 
 def _is_loss(point: Manifest, source: Mapping[str, str], before: Mapping[str, str] | None) -> bool:
-    """Check whether the backup recorded a history break and was taken from the same endpoint as the previous backup.
+    """Check whether a backup shows that etcd lost data, rather than that two clusters use the same name. This is the
+    case if the backup recorded a history break (evidence of data loss) and came from the same endpoint as the previous
+    backup.
 
-    This indicates data loss rather than a name conflict. An etcd that loses its data a second time gets the same
-    cluster ID as it did the first time.
+    The cluster ID cannot distinguish the two cases: an etcd that loses its data a second time gets the same cluster ID
+    as it did the first time.
     """
     has_break = point.comparison is not None and point.comparison.outcome is ComparisonResult.BREAK
     return has_break and before is not None and before.get("endpoint") == source.get("endpoint")

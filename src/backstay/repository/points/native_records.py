@@ -45,7 +45,9 @@ _PART_BYTES = 48 << 20
 _AHEAD_BYTES = 24 << 20
 """The total read-ahead limit in bytes across all data files. Reading continues while a chunk is being sorted and written."""
 _PLACES_BYTES = 16 << 20
-"""The memory limit when only the keys and the offsets of their values in the source file are held in memory."""
+"""The memory limit for the mode in which values stay in the source file, and only the keys and value offsets are held
+in memory.
+"""
 _PLACE_BYTES = 160
 """The approximate size of one key and its value offset."""
 _LEFT_OUT, _STATE, _OTHERS = range(3)
@@ -80,11 +82,11 @@ def sorted_point(
     *,
     is_digested: bool = True,
 ) -> SortedPoint | None:
-    """Merge a backup's data files and return the records up to revision `until`, verifying their digest if
-    `is_digested` is set.
+    """Merge a backup's data files and return the records up to revision `until`. If `is_digested` is set, the records
+    are verified against their digest.
 
-    Records that do not fit in memory spill to a temporary file in the directory `spill`, which is closed by `stack`.
-    Raises `PointUnproven` or a read error.
+    Records that do not fit in memory are written to a temporary file in the directory `spill`. The file is closed when
+    `stack` exits. Raises `PointUnproven` or a read error.
     """
     with translated(spill):
         size = point.facts.file.size
@@ -108,8 +110,8 @@ def proven_revisions(point: PointReader, spill: Path, entropy: Entropy, progress
 def _merged(
     point: PointReader, until: int, spill: _SpillFile, entropy: Entropy, progress: Progress, *, is_digested: bool
 ) -> native.extension.PointMerger | None:
-    """Merge and verify the records up to `until` like `point.everything`. Return None if the Python implementation must
-    be used.
+    """Use the Rust extension to merge and verify the backup's records up to revision `until`. Return None if the caller
+    must fall back to the Python equivalent, `point.everything`.
     """
     is_state, chain = point.manifest.is_state_only, point.chain()
     histories = [] if is_state else point.histories()
@@ -119,7 +121,9 @@ def _merged(
     )
     checks_state = isinstance(point, VerifyingReader) and not is_state
     if checks_state:
-        if vanished_records(histories):  # The merger keeps a single list of vanished records for all data files.
+        # This check would need a separate list of vanished records for the history files, but the merger has only one
+        # list.
+        if vanished_records(histories):
             return None
         merger.check_state(len(chain))
     with ExitStack() as stack:
@@ -140,7 +144,9 @@ def _merged(
 def _merge_frames(
     merger: native.extension.PointMerger, readers: Sequence[RunReader], pool: ThreadPoolExecutor
 ) -> Iterator[int]:
-    """Feed `merger` each frame that it requests and yield the frame's size. The single thread in `pool` reads ahead."""
+    """Run the merge by passing `merger` each frame of data that it requests, and yield the size of each frame. The
+    single thread in `pool` prefetches frames.
+    """
     total = sum(reader.size for reader in readers)
     frames = [_read_ahead(reader, pool, _AHEAD_BYTES * reader.size // total) for reader in readers]
     while not merger.is_unusual and (wanted := merger.merge()) is not None:
@@ -265,8 +271,8 @@ def classification_of(found: native.extension.Classified) -> Classification:
     """Convert the Rust extension's result to the type that `source.Classifier` returns."""
     flags, numbers, keeps_tombstones, state, everything = found
     numbers.reverse()
-    # `pop` frees each of the four byte strings before the next is copied. Each is tens of megabytes for a large
-    # database.
+    # Use `pop` so that each of the four byte strings is freed before the next one is copied. For a large database, each
+    # takes tens of megabytes.
     mains, marks, digests, keys = (array("Q", numbers.pop()) for _ in range(4))
     index = RecordIndex(mains, marks, digests, keys)
     if max(flags, default=0) >= DOOMED:
@@ -357,7 +363,8 @@ class _SpillFile(NamelessFile):
         if self._is_needed:
             self.expect(size, can_wait=True)
         elif part_bytes > spare_memory():
-            self.move_to_disk()  # Long keys may still require the file, and it cannot be moved later.
+            # The file may still be needed if the keys are long. Move it to disk now, because it cannot be moved later.
+            self.move_to_disk()
         self.pace_other_writers()
 
     def note_added(self, size: int) -> None:

@@ -64,9 +64,11 @@ class NewRuns:
         self.sizes: dict[str, int] = {}
         """The size in bytes of each uploaded data file, indexed by name."""
         self.slots: tuple[SlotReference, ...] = ()
-        """The key slots for the key that encrypts the data files."""
+        """The key slots of the data files' encryption key. Each slot is a copy of that key, encrypted to one recipient."""
         self.complete: RunReference | None = None
-        """The history file that completes the set of records since the previous backup, or None if no such file was stored."""
+        """The file of overwritten and deleted values that makes the revision history since the previous backup
+        complete, or None if no such file was stored.
+        """
         self._notes: Notes | None = None
 
     def __enter__(self) -> NewRuns:
@@ -94,7 +96,9 @@ class NewRuns:
         return RecordRuns(base, self._writer.now, (), histories)
 
     def delta(self, memory: WriterMemory, vanished: tuple[tuple[int, int], ...]) -> RecordRuns:
-        """Store the records since the previous backup. `vanished` lists that backup's records that are no longer in the source."""
+        """Store an incremental backup: the records written since the previous backup. `vanished` lists the records that
+        the previous backup contained but the source no longer does.
+        """
         before, revision = memory.revision, self._source.revision
         newest, others = self._sorter(), self._sorter()
         for flags, record in self._records(before + 1):
@@ -114,7 +118,9 @@ class NewRuns:
         return RecordRuns(memory.base, memory.based_at, chain, memory.histories + self._complete_history(rest, before))
 
     def archive_notes(self) -> tuple[RunReference, ...]:
-        """Store the change archive's metadata if this backup contains all archived records. Otherwise return an empty tuple."""
+        """Store the change archive's metadata with this backup, and return a reference to the new file. This is done
+        only if the backup contains all archived records; otherwise the result is empty.
+        """
         writer, notes = self._writer, self._notes
         if notes is None or self.complete is None:
             return ()
@@ -130,8 +136,10 @@ class NewRuns:
         return self._put(ObjectClass.ENTRIES, written), written.plain_sha256
 
     def companions(self, draft: CompanionsDraft | None, base: str) -> tuple[RunReference, ...]:
-        """Store the control-plane files. The previous data file is reused if the files are unchanged, the full backup
-        is the same and the data file is still usable. Returns an empty tuple if `draft` is None.
+        """Store the control-plane files in a data file, or return an empty tuple if `draft` is None.
+
+        The previous data file is reused if it is still usable, the control-plane files are unchanged and the new backup
+        is based on the same full backup.
         """
         if draft is None:
             return ()
@@ -182,8 +190,8 @@ class NewRuns:
         return CompactionRule(self._source.compact_revision, self._classification.keeps_tombstones)
 
     def _compared(self, memory: WriterMemory, *source: RecordSorter) -> RecordSorter | None:
-        """Return the archived records since the previous backup, or None if compacting them would not produce the
-        records in `source`.
+        """Return the records archived since the previous backup, provided that they agree with the database being
+        backed up. They agree if compacting them produces exactly the records in `source`. Otherwise, return None.
         """
         if self._archived is None:
             return None

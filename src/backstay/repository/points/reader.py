@@ -53,7 +53,9 @@ class PointReader:
         self.manifest = manifest
         self.facts = facts_of(repository, manifest)
         self.granted: Mapping[int, int] = {}
-        """The TTLs of leases granted after the backup, indexed by lease ID. This is empty except in a `MomentReader`."""
+        """The TTLs of leases granted after the backup, indexed by lease ID. Only a `MomentReader`, which also reads the
+        changes archived after the backup, fills this in.
+        """
         self._repository = repository
         self._store: BlobStore = repository.store
         self._window = max(_SMALLEST_WINDOW, min(WINDOW_BYTES, _ALL_WINDOWS // max(1, len(manifest.runs))))
@@ -80,21 +82,22 @@ class PointReader:
             )
 
     def to_restore(self, revision: int) -> PointReader:
-        """Return the reader to use for restoring `revision`. For a backup this is `self`, because it contains only
-        history that its source still had.
+        """Return the reader to use for restoring `revision`. A backup can use this reader for any of its revisions,
+        because it contains only history that etcd still had when the backup was taken.
         """
         return self
 
     def for_state(self, revision: int, *, may_read: bool) -> PointReader:
-        """Return a reader that provides the data at `revision` from fewer data files, or `self` if there is none.
+        """Return an equivalent reader for the data at `revision` that needs fewer data files. Return `self` if no such
+        reader is available.
 
-        `may_read` allows reading the whole change archive to build that reader.
+        If `may_read` is true, the whole change archive may be read to build the reader.
         """
         return self
 
     def known_deletions(self, revision: int) -> tuple[Sequence[tuple[bytes, int]], Collection[str]]:
-        """Return the deletions up to `revision` that are already known, as (key, revision of last deletion) pairs. Also
-        return the names of the data files from which they were collected.
+        """Return the deletions up to `revision` that have already been collected, and the names of the data files that
+        they came from. Each deletion is a pair of a key and the revision at which it was last deleted.
         """
         return (), ()
 
@@ -192,7 +195,7 @@ class PointReader:
         return readers
 
     def histories(self) -> list[RunReader]:
-        """Open the history files, which contain the older records that are not in `chain`."""
+        """Open the backup's history files. They contain the older records that are not in the data files returned by `chain`."""
         return [self.run(run) for run in self.manifest.of_kind(ObjectClass.HISTORY)]
 
     def _check_chain(self, readers: list[RunReader]) -> None:
@@ -232,8 +235,8 @@ class PointReader:
             raise self._unproven(f"revisions missing after revision {floor}: {missing}")
 
     def require_digest(self, found: str, *, is_state: bool = False) -> None:
-        """Raise `PointUnproven` unless `found` matches the digest of all records or, if `is_state` is set, the digest
-        of the current data.
+        """Compare the computed digest `found` with the backup's stored digest, and raise `PointUnproven` if they
+        differ. The digest covers all records or, if `is_state` is set, only the current data.
         """
         if is_state or self.manifest.is_state_only:
             self._require(found, self.facts.state_digest, "state")

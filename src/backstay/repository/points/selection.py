@@ -72,12 +72,13 @@ def choose(
     now: datetime | None = None,
     timeline: Timeline | None = None,
 ) -> State:
-    """Resolve `wanted` to a restore point among `points`, which must be sorted oldest first.
+    """Return the restore point that the text `wanted` specifies, such as a backup ID, a time or a revision. `points`
+    lists the backups and must be sorted oldest first.
 
-    Older revisions are considered only if `within_history` is set. Pass `timeline` if it is already available so that
-    the change archive is read only once.
+    Revisions between backups are considered only if `within_history` is set. Pass `timeline` if it is already available
+    so that the change archive is read only once.
 
-    Raises `PointNotFound`, `Usage`, or `KeyUnavailable` if a private key is required.
+    Raises `PointNotFound` or `Usage`. Raises `KeyUnavailable` if a private key is required.
     """
     if not points:
         raise errors.PointNotFound(
@@ -112,11 +113,11 @@ def _by_age(repository: Repository, points: Sequence[Manifest]) -> Sequence[Mani
 
 
 def choose_newest(repository: Repository, points: Sequence[Manifest], *, accepts_older: bool = False) -> Newest:
-    """Return the newest restore point in `points` and the change archive after them. Raises the same errors as
-    `choose`.
+    """Return the newest restore point, considering the backups in `points` and the changes archived after them. Raises
+    the same errors as `choose`.
 
-    If `accepts_older` is set, the most recent backups are skipped if they cannot be decrypted, and the result's
-    `problem` reports this.
+    If the most recent backups cannot be decrypted and `accepts_older` is set, they are skipped. The result's `problem`
+    field then reports that they were skipped.
     """
     latest = choose_point(repository, points, LATEST)
     timeline = Timeline(repository, [point for point in points if point.cluster == latest.cluster])
@@ -124,7 +125,9 @@ def choose_newest(repository: Repository, points: Sequence[Manifest], *, accepts
 
 
 def newest_of(timeline: Timeline, *, accepts_older: bool) -> Newest:
-    """Return the newest restore point like `choose_newest`, given an existing timeline for one cluster."""
+    """Return the newest restore point in one cluster's timeline. This is the same as `choose_newest`, for callers that
+    already have the timeline.
+    """
     try:
         return timeline.newest()
     except errors.KeyUnavailable:
@@ -137,8 +140,8 @@ def newest_of(timeline: Timeline, *, accepts_older: bool) -> Newest:
 
 
 def choose_point(repository: Repository, points: Sequence[Manifest], wanted: str) -> Manifest:
-    """Resolve `wanted` to a backup, without considering older revisions in backup histories. Raises the same errors as
-    `choose`.
+    """Return the backup that the user's selection (`wanted`) refers to. Older revisions within a backup's revision
+    history are not considered. Raises the same errors as `choose`.
     """
     return choose(repository, points, wanted, within_history=False).point
 
@@ -146,13 +149,15 @@ def choose_point(repository: Repository, points: Sequence[Manifest], wanted: str
 def _named(
     repository: Repository, points: Sequence[Manifest], wanted: str, timeline: Timeline | None, now: datetime
 ) -> State:
-    """Resolve `wanted` as a tag, a backup ID or a relative time."""
+    """Return the restore point that the string `wanted` refers to. The string can be a tag, a backup ID or a relative time."""
     tagged, locked = _tagged(repository, points, wanted)
     if tagged:
         point = _of_one_cluster(tagged)[0]
         if locked is not None and readable_facts(repository, point) is not None:
             raise key_needed(repository, locked, f"look for the tag `{wanted}` in newer backups", at=point.id)
-        if locked is not None:  # The command either does not need a key for this backup or will request one anyway.
+        # Only warn, instead of asking for a private key. Either the command does not need a key for this backup, or it
+        # will ask for one later anyway.
+        if locked is not None:
             repository.warn(
                 f"backups after {point.id} may also be tagged `{wanted}`, but none of the available keys can decrypt them"
             )
@@ -245,7 +250,9 @@ def _by_key(timeline: Timeline, points: Sequence[Manifest]) -> tuple[list[Manife
 
 
 def _with_id(points: Sequence[Manifest], wanted: str) -> list[Manifest]:
-    """Return the backups whose IDs match the abbreviation `wanted`. They must all belong to one lineage."""
+    """Return the backups that match the abbreviated ID `wanted`. Raise an error unless there are matches and they all
+    belong to the same lineage (chain of backups).
+    """
     lineage, _, number = wanted.partition("-")
     fitting = [point for point in points if point.lineage.startswith(lineage) and number in ("", str(point.sequence))]
     if len({manifest.lineage for manifest in fitting}) == 1:
@@ -323,8 +330,8 @@ def _at_time(
 def _in_archive(
     timeline: Timeline, wanted: str, span: Span, backup: Manifest | None, step: str, now: datetime
 ) -> State:
-    """Return the last restore point within `span`, or the last one before it if `span` is an instant. `backup` is the
-    last backup before that time.
+    """Return the last restore point in the time range `span`. If `span` is a single instant, return the last restore
+    point before it. `backup` is the last backup before that time.
     """
     last = ceil((span.begin + span.length).timestamp()) - 1
     if last in timeline.seconds:
@@ -362,11 +369,13 @@ def _in_archive(
 
 
 def _last_sample(timeline: Timeline, second: int, noted: int | None) -> State | None:
-    """Return the last restore point before `second` that has a timestamp, if changes are archived by a timer. `noted`
-    is the last recorded second up to `second`.
+    """Return the last timestamped restore point before the time `second`, for a change archive that is written by a
+    timer.
 
-    A timer does not record every second, so the interval between two scheduled runs is not a gap. Returns None if
-    archiving runs as a service or if a file after the restore point is corrupt.
+    A timer does not record a timestamp for every second, so a time between two scheduled runs is not a gap in the
+    archive. `noted` is the latest recorded timestamp that is not after `second`.
+
+    Returns None if archiving runs as a service, or if a file after the restore point is corrupt.
     """
     backup = next((point for point in reversed(timeline.points) if point.time.timestamp() < second + 1), None)
     nearest = noted if noted is not None else min(timeline.seconds, default=None)
@@ -415,9 +424,10 @@ def _require_unambiguous(found: Sequence[State], revision: int) -> None:
 
 
 def _at_revision(repository: Repository, points: Sequence[Manifest], revision: int, timeline: Timeline | None) -> State:
-    """Find `revision` as a backup's own revision, then in the backups' histories, and finally in the change archive.
+    """Find the restore point for `revision`. First look for a backup that was taken at exactly that revision, then
+    search the revision history stored in the backups, and finally search the change archive.
 
-    If `timeline` is None, only the backups' own revisions are considered.
+    If `timeline` is None, only the first of these searches is done.
     """
     known = timeline or Timeline(repository, points)
     points, locked = _by_key(known, points)
@@ -441,7 +451,7 @@ def _at_revision(repository: Repository, points: Sequence[Manifest], revision: i
     problem = _problem_text(known)
     step = _BACK_UP if problem else ""
     if revision in _SECONDS:
-        # `before` does not require a backup in that exact second.
+        # Suggest `--at before TIME`, which works even if no backup was taken in that exact second.
         meant = f"before {time_of(revision + 1):%Y-%m-%dT%H:%M:%S}Z"
         step = f"if this number is a Unix timestamp, use `{fragment('--at {}', meant)}`"
     raise errors.PointNotFound(

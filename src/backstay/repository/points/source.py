@@ -105,8 +105,8 @@ class Classification:
 
 
 class Classifier:
-    """Classifies key-value records while they are streamed to another consumer. Memory use is one entry per key plus 65
-    bytes per record.
+    """Classifies key-value records as they pass through to another consumer. It keeps one entry per key in memory, plus
+    65 bytes per record.
     """
 
     def __init__(self, compact_revision: int) -> None:
@@ -181,7 +181,7 @@ def classify(source: RecordSource) -> Classification:
 
 
 def without_doomed(index: RecordIndex, flags: Iterable[int]) -> RecordIndex:
-    """Return the index without the records that compaction would remove (flag `DOOMED`)."""
+    """Return the index without the records that compaction would remove. These records have the `DOOMED` flag."""
     flags = bytes(flags)
 
     def kept(numbers: array[int]) -> array[int]:

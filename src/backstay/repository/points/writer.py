@@ -33,7 +33,9 @@ from backstay.repository.repository import Repository
 
 _ATTEMPTS = 5
 _MOST_VANISHED = 1 << 20
-"""The maximum number of compacted deletions that a data file's footer can list, because the footer's size is limited."""
+"""The maximum number of deleted keys that a data file's footer can list, because the footer's size is limited. A key is
+listed there if etcd has already compacted the record of its deletion.
+"""
 
 
 def back_up(
@@ -57,7 +59,8 @@ def back_up(
         repository.add_key(writer.epoch)
     for number in range(_ATTEMPTS + 1):
         if number == _ATTEMPTS:
-            # The lineage has a permanent gap and cannot be continued. Start a new lineage so that the backup succeeds.
+            # The chain of backups (lineage) has a permanent gap, so nothing can be appended to it. Start a new chain so
+            # that the backup succeeds.
             memory, draft = None, replace(draft, lineage=_new_lineage(draft, writer))
         try:
             return _back_up(repository, source, classification, draft, memory, writer)
@@ -136,8 +139,9 @@ def _make(
     with NewRuns(repository, source, classification, tip.lineage, writer, archived) as new:
         records = new.base(memory) if reason or memory is None else new.delta(memory, vanished)
         entries, entries_digest = new.entries()
-        # History files that end at or below the compact revision are not needed. The exception is `new.complete`, from
-        # which the change archive reads older revisions.
+        # Omit the history files that end at or below the compact revision, because they are no longer needed. Keep the
+        # file that completes the records since the previous backup (`new.complete`), because the change archive reads
+        # older revisions from it.
         histories = tuple(
             history
             for history in records.histories
@@ -187,8 +191,8 @@ def _make(
 def _vanished(
     memory: WriterMemory, source: RecordSource, classification: Classification
 ) -> tuple[tuple[int, int], ...]:
-    """Return the previous backup's records whose keys were deleted and compacted since. Raises `HistoryDiffersError` if
-    the revision history has diverged.
+    """Return the records of the previous backup whose keys have since been deleted and removed by compaction. Raises
+    `HistoryDiffersError` if etcd's revision history has diverged from that backup.
     """
     if source.revision < memory.revision:
         raise HistoryDiffersError(f"the cluster revision decreased from {memory.revision} to {source.revision}")
@@ -237,15 +241,17 @@ def _require_runs(repository: Repository, runs: tuple[RunReference, ...], tip: L
     try:
         require_runs(repository.store, runs)
     except errors.ObjectMissing:
-        # If pruning deleted the data files, retry with a full backup. Otherwise the storage has lost them, which must
-        # be reported to the user.
+        # Data files are missing. If a prune deleted them, the backup is retried as a full backup. Otherwise, the
+        # storage has lost them, which must be reported to the user.
         for manifest in read_following(repository, tip.lineage, tip.since):
             _refuse_swept(frozenset(run.name for run in runs), manifest)
         raise
 
 
 def _refuse_swept(runs: frozenset[str], manifest: Manifest) -> None:
-    """Raise `OvertakenError` if `manifest` is a prune commit that deleted any of the data files in `runs`."""
+    """Raise `OvertakenError` if `manifest` records a prune that deleted any of the data files that the new backup
+    depends on (`runs`).
+    """
     if isinstance(manifest.change, Sweep) and (gone := runs.intersection(manifest.change.deleted)):
         raise OvertakenError(
             f"repository maintenance has deleted {len(gone)} of the files that the new backup depends on"

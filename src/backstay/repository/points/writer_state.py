@@ -48,9 +48,11 @@ class RangedRun:
 
 @dataclass(frozen=True, slots=True)
 class WriterMemory:
-    """The writer's state after a commit. `head` is the SHA-256 of the manifest.
+    """What a backup host remembers about the backup that it has just committed. `head` is the SHA-256 of that backup's
+    manifest.
 
-    The backup's current data is in the files `base` and `chain`, and its revision history is in `histories`.
+    `base` and `chain` are the files that contain the backup's current data, and `histories` are the files that contain
+    its revision history.
     """
 
     repository: str
@@ -165,15 +167,17 @@ class HistoryDiffersError(Exception):
 def vanished_since(
     before: RecordIndex, revision: int, now: RecordIndex, compact_revision: int
 ) -> tuple[tuple[int, int], ...]:
-    """Find the previous backup's puts that are missing from the source because their keys were deleted and then
-    compacted.
+    """Find the keys that were deleted since the previous backup and whose deletion has already been compacted away.
+    Return the (main, sub) revision of each backed-up put that disappeared in this way.
 
-    Return (main, sub) for each put. If a put is missing and its key has no newer record up to the compact revision, the
-    key must have been deleted. `before` and `revision` describe the previous backup, and `now` and `compact_revision`
-    describe the source.
+    Such deletions have to be inferred. If a put is in the backup but not in the source, and its key has no newer record
+    up to the compact revision, the key must have been deleted. `before` and `revision` describe the previous backup,
+    and `now` and `compact_revision` describe the source.
 
-    Raises `HistoryDiffersError` if the source contains an old record that is not in the backup, contains a record with
-    different data, or is missing a record whose revision was not compacted.
+    Raises `HistoryDiffersError` if the source:
+    * contains an old record that is not in the backup,
+    * contains a record with different data, or
+    * is missing a record whose revision was not compacted.
     """
     dropped, count, position = _numbers(), len(before.mains), 0
     mains, marks, digests = before.mains, before.marks, before.digests
@@ -228,7 +232,9 @@ def _unreadable(where: str, problem: Exception) -> errors.BackstayError:
 
 
 def _is_same(before: RecordIndex, position: int, now: RecordIndex, at: int, size: int) -> bool:
-    """Check whether the `size` records at `position` in `before` equal the `size` records at `at` in `now`."""
+    """Check whether two indexes contain the same sequence of `size` records. The sequence starts at `position` in the
+    old index, `before`, and at `at` in the new index, `now`.
+    """
     pairs = ((before.mains, now.mains), (before.marks, now.marks), (before.digests, now.digests))
     return all(old[position : position + size] == new[at : at + size] for old, new in pairs)
 

@@ -18,8 +18,8 @@ WRITTEN_OFF = "written-off"
 STALE = "snapshot-stale"
 """The result code for a backup that exists but is stale, and therefore does not count towards the RPO."""
 RETIRED = "retired"
-"""The result code of the health assessment that retires a cluster, after which its recovery objectives no longer apply.
-If the cluster was renamed, the entry's `subject` is the new name.
+"""The result code of the audit log entry which records that a cluster has been retired. Its RPO and RTO no longer apply
+from then on. If the cluster was renamed, the entry's `subject` field contains the new name.
 """
 
 
@@ -86,14 +86,14 @@ class Entry:
     level: str = ""
     """For a drill (restore test), the verification level that it reached."""
     previous: datetime | None = None
-    """For a backup, the time of the cluster's previous backup, ignoring stale ones. It is used to detect that the
-    previous backup is missing from the audit log.
+    """For a backup, the time of the cluster's previous backup, not counting backups of stale data. If the audit log has
+    no entry for that time, the previous backup's entry is missing.
     """
     keys: int | None = None
-    """For a backup, the number of keys that count towards `max_key_loss`."""
+    """For a backup, the number of keys that the data loss check counts when it applies the `max_key_loss` limit."""
     revision: int | None = None
-    """For a backup, the etcd revision. It lets a host without a private key or local state detect that the revision has
-    decreased.
+    """For a backup, its etcd revision. With this value, a host can detect that etcd's revision has gone backwards even
+    if it has no private key or local state.
     """
     extra: bool = False
     """For a backup, whether it is an extra (unscheduled) backup."""
@@ -106,14 +106,14 @@ class Entry:
     promise: Promise | None = None
     troubles: tuple[RecordedProblem, ...] = ()
     outage: bool = False
-    """For a health assessment, whether the host found no healthy etcd member in several scheduled runs."""
+    """For a health assessment, whether etcd is down: in several scheduled runs, the host did not find any healthy member."""
     auth_changed: datetime | None = None
-    """For a health assessment, the time at which a change to etcd's users or roles was detected. It is set only if the
-    change has not been backed up yet.
+    """In a health assessment entry, the time at which a change to etcd's users or roles was detected. None unless there
+    is such a change that has not been backed up yet.
     """
     auth_saved: datetime | None = None
-    """For a health assessment with `auth_changed`, the last time at which etcd's users and roles still matched the
-    backup, if known.
+    """The last time at which etcd's users and roles still matched the backup, if known. Set only in a health assessment
+    that reports a change to them (`auth_changed`).
     """
     user: str = ""
     """The login name of the operator who performed the action, or an empty string for a scheduled action."""

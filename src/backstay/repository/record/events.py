@@ -38,8 +38,8 @@ def record_backup(
     revision: int | None = None,
     others: Iterable[Entry] = (),
 ) -> None:
-    """Add a new backup and its key count to the audit log. `others` contains entries for any other events that were
-    detected during the backup.
+    """Add a new backup and its key count to the audit log. If other events were detected during the backup, pass their
+    entries as `others` to log them too.
     """
     previous = outcome(lambda: _time_of_previous(repository, backup))
     entry = Entry(
@@ -57,8 +57,8 @@ def record_backup(
 
 
 def record_break(repository: Repository, last: Manifest, why: str, key: SigningKey, *, now: datetime) -> None:
-    """Add a history break after the backup `last` to the audit log. `why` is the unencrypted reason stored in its
-    retention hold.
+    """Record in the audit log that etcd may have lost data after the backup `last` (a history break). `why` is the
+    reason, as stored unencrypted in the retention hold on that backup.
     """
     record(repository, last.cluster, [Entry(kind=Kind.BREAK, time=now, result=why, subject=last.id)], key)
 

@@ -107,7 +107,8 @@ def _append(repository: Repository, cluster: str, entries: Iterable[Mapping[str,
                 break
             files.append(merged)
     except errors.BackstayError as problem:
-        # The entries are already stored, and the next host to append will merge them.
+        # A failed merge is harmless. The entries are already stored, and the next host that appends to the log will
+        # merge them.
         _log.info("failed to merge the audit log: %s", problem)
 
 
@@ -139,15 +140,15 @@ def read_recent(repository: Repository, cluster: str, since: datetime) -> tuple[
 
 
 def delete_covered(repository: Repository, key: SigningKey | None) -> None:
-    """Delete the segments that have been merged into a larger segment. Storage errors are propagated.
+    """Delete the audit log segments that have been merged into a larger segment. Storage errors are propagated.
 
-    Any writer can sign a merged segment, so it is not assumed to be complete. Entries that are missing from it are
-    appended again before the original segment is deleted. If `key` is None, they cannot be appended, so the original
-    segment is kept.
+    Any host with write access can sign a merged segment, so a merged segment might omit entries. Before an original
+    segment is deleted, its omitted entries are therefore appended to the log again. Appending requires the signing key
+    `key`. If `key` is None, a segment with omitted entries is kept.
     """
     for files in _files_by_cluster(repository):
         if all(earlier.level >= later.level for earlier, later in itertools.pairwise(files)):
-            continue  # The order of the files shows that none of them has been merged, so there is nothing to delete.
+            continue  # Without a merged segment after a lower-level one, there are no originals left to delete.
         segments = list(_uncovered(repository, files))
         covered = {name for segment in segments for name in segment.covers}
         kept = _stored_fields(segments)
@@ -188,7 +189,7 @@ def _record_of(files: Sequence[_File], segments: Sequence[_Segment]) -> Record:
 
 
 def _uncovered(repository: Repository, files: Sequence[_File]) -> Iterator[_Segment]:
-    """Yield the valid segments that are not covered by a merged segment, newest first."""
+    """Yield the valid audit log segments that have not been merged into a larger segment, newest first."""
     covered = set[str]()
     for file in reversed(files):
         if file.name not in covered and (segment := _read(repository, file)) is not None:
@@ -212,7 +213,8 @@ def _stored_fields(segments: Iterable[_Segment]) -> dict[str, Mapping[str, Any]]
 def _merge(repository: Repository, files: Sequence[_File], level: int, key: SigningKey) -> _File | None:
     """Merge the segments of `level` that were added since the last merge, if there are enough of them."""
     merged_up_to = max((file.number for file in files if file.level > level), default=0)
-    # Failed merges can leave a backlog. Limit how much of it is read so that this host is not delayed.
+    # Failed merges can leave a backlog of segments. Read only a limited number of them so that the merge does not delay
+    # this host.
     waiting = [file for file in files if file.level == level and file.number > merged_up_to][: MERGED_AT_ONCE**2]
     if len(waiting) < MERGED_AT_ONCE:
         return None
@@ -288,7 +290,9 @@ def _decode_stored(fields: Fields) -> _StoredEntry:
 
 
 def _time_of_revocation(repository: Repository, key: str) -> datetime:
-    """Return the time of the first trust document that revokes `key`. The host's entries up to that time remain valid."""
+    """Return the time at which the signing key `key` was revoked, taken from the first trust document that lists it as
+    revoked. Audit log entries that the host signed up to that time remain valid.
+    """
     for number in range(1, repository.trust.number):
         name = object_names.trust(number)
         if name in repository.root_documents:

@@ -21,8 +21,8 @@ lazy from backstay.repository.record.events import record_break
 
 
 def recovery_that_released(hold: Hold) -> str:
-    """Return the `member` field of the recovery that released `hold`, or an empty string if it was not released by a
-    recovery. Rolling back the recovery revokes the release.
+    """Identify the recovery that lifted `hold` by returning its `RecoveryRecord.member`. Return an empty string if no
+    recovery lifted the hold. If that recovery is rolled back, the hold applies again.
     """
     return "" if hold.release is None else hold.release.recovery
 
@@ -46,8 +46,8 @@ def put_break_hold(
 
 
 def carry_hold(repository: Repository, hold: Hold, point: Manifest, key: SigningKey, *, entropy: Entropy) -> Hold:
-    """Copy a retention hold of any kind to the backup `point`, which replaces one of the held backups. Raises the same
-    errors as `put_hold`.
+    """Place an existing retention hold, of any kind, on a replacement backup as well. `point` is the backup that
+    replaces one of those protected by `hold`. Raises the same errors as `put_hold`.
     """
     return put_hold(
         repository,
@@ -63,20 +63,20 @@ def carry_hold(repository: Repository, hold: Hold, point: Manifest, key: Signing
 
 
 def same_holds(hold: Hold, holds: Iterable[Hold]) -> list[Hold]:
-    """Return the unreleased holds that are either a copy or the original of `hold` (see `carry_hold`). They are
-    released together with `hold`.
+    """Return the retention holds that must be released together with `hold`. A repair copies a hold when it replaces a
+    held backup (see `carry_hold`), so these are the unreleased copies of `hold` and its unreleased original.
     """
     unreleased = (other for other in holds if other.release is None)
     return [other for other in unreleased if other.is_repetition_of(hold) or hold.is_repetition_of(other)]
 
 
 def read_break_holds(repository: Repository, damage: list[errors.BackstayError] | None = None) -> list[Hold]:
-    """Return all retention holds for history breaks, including released holds, oldest first. Raises the same errors as
-    `read_holds`.
+    """Return all retention holds that were placed because of suspected data loss, oldest first. Holds that have since
+    been removed are included. Raises the same errors as `read_holds`.
 
-    A corrupt hold of unknown purpose is added to `damage` instead of raising an error, so that it does not hide the
-    other holds from a recovery. This cannot cause backups to be deleted, because retention does not run while any hold
-    is corrupt.
+    If a hold is corrupt and its purpose is unknown, the error is added to `damage` instead of being raised, so that a
+    recovery can still see the other holds. Skipping the hold cannot cause backups to be deleted, because retention does
+    not run while any hold is corrupt.
     """
     return list(read_holds(repository, only_breaks=True, damage=[] if damage is None else damage))
 
@@ -84,18 +84,22 @@ def read_break_holds(repository: Repository, damage: list[errors.BackstayError] 
 def open_breaks(
     repository: Repository, cluster: str = "", damage: list[errors.BackstayError] | None = None
 ) -> list[Hold]:
-    """Return the unreleased retention holds for history breaks. If `cluster` is given, holds that are known to belong
-    to another cluster are omitted. See `read_break_holds`.
+    """Return the active retention holds that protect the backups from before a data loss (history break).
+
+    If `cluster` is given, holds that are known to belong to another cluster are omitted. See `read_break_holds` for how
+    corrupt holds are handled.
     """
     holds = (hold for hold in read_break_holds(repository, damage) if hold.release is None)
     return [hold for hold in holds if not cluster or _cluster_of(repository, hold) in ("", cluster)]
 
 
 def with_extra_backups(repository: Repository, holds: Iterable[Hold], points: Sequence[Manifest]) -> list[Hold]:
-    """Return `holds`, adding extra (unscheduled) backups to each hold that was placed because keys were deleted.
+    """Return `holds`, extending each hold that was placed because keys were deleted so that it also covers the relevant
+    extra (unscheduled) backups.
 
-    The added backups were taken after the first held backup and no later than the hold was placed. They contain the
-    data from just before the deletion, either in their revision history or in the change archive that follows them.
+    These are the extra backups taken after the hold's first backup, up to the time at which the hold was placed. They
+    contain the data from just before the deletion, either in their revision history or in the changes archived after
+    them.
     """
     by_id = {point.id: point for point in points}
 
@@ -110,8 +114,8 @@ def with_extra_backups(repository: Repository, holds: Iterable[Hold], points: Se
 
 
 def has_most_keys_back(repository: Repository, hold: Hold) -> bool:
-    """Check whether a host has resolved the deletion warning for `hold` because most keys were restored. Storage errors
-    are propagated.
+    """Check whether `hold` was placed because keys were deleted, and a host has since cleared the warning because most
+    of the keys were restored. Storage errors are propagated.
     """
     return hold.is_for_deletion and any(release.most_keys_back == hold.id for release in read_releases(repository))
 

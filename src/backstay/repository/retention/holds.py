@@ -36,15 +36,15 @@ _RELEASE = re.compile(r"([0-9a-f]{16})-released-[0-9a-f]{8}")
 
 @dataclass(frozen=True, slots=True)
 class HoldRelease:
-    """The release of a retention hold, with its author, time and reason. `stored` is the time at which the storage received it."""
+    """A record of who lifted a retention hold, when and why. `stored` is the time at which the storage received the record."""
 
     time: datetime
     reason: str
     by: str
     stored: datetime
     recovery: str = ""
-    """The `RecoveryRecord.member` of the recovery that released the hold, or an empty string if it was not released by
-    a recovery.
+    """The ID (`RecoveryRecord.member`) of the recovery that ended the retention hold, or an empty string if the hold
+    was ended in another way.
     """
 
 
@@ -63,24 +63,30 @@ class Hold:
     by: str = ""
     release: HoldRelease | None = None
     break_kind: BreakKind | None = None
-    """The kind of history break that followed the first held backup, or None if the hold is not for a history break."""
+    """The kind of history break (evidence of data loss) that was detected after the first backup in this hold. None if
+    the hold was placed for another reason.
+    """
     repeats: str = ""
-    """The ID of the original hold if a repair created this hold as a copy. Format 1 does not store it, so use
-    `is_repetition_of` instead.
+    """The ID of the original hold, if this hold is a copy that a repair created. Repository format 1 does not store
+    this field, so call `is_repetition_of` instead of reading it.
     """
 
     @property
     def is_for_deletion(self) -> bool:
-        """Whether the hold was placed because keys were deleted. This kind of history break is resolved by restoring the keys."""
+        """Whether the hold was placed because etcd keys were deleted. Restoring the keys resolves this kind of data loss."""
         return self.break_kind is not None and self.break_kind.is_deletion
 
     @property
     def is_suspicion(self) -> bool:
-        """Whether the hold is for a suspected history break that could also be normal cluster activity."""
+        """Whether the hold was set for data loss that is only suspected, because normal cluster activity could also
+        explain the evidence.
+        """
         return self.break_kind is not None and self.break_kind.is_suspicion
 
     def is_repetition_of(self, original: Hold) -> bool:
-        """Check whether a repair copied this hold from `original` to protect a replacement backup."""
+        """Check whether this retention hold is a copy of `original`. A repair makes such a copy to protect the backup
+        that replaces a lost one.
+        """
         if self.repeats:
             return self.repeats == original.id
         return any(self.id == format_1.repeated_hold_id(original.id, point) for point in self.points[:1])
@@ -92,8 +98,8 @@ class Hold:
     def forbids_deletion(self, now: datetime, grace: timedelta) -> bool:
         """Check whether the hold prevents its backups from being deleted.
 
-        Unless the hold expires first, protection continues for the `grace` period after a release, because an attacker
-        may have written the release.
+        An attacker may have released (lifted) the hold, so a released hold still protects its backups for the `grace`
+        period. Protection always ends when the hold expires.
         """
         if self.release is not None and now - max(self.release.time, self.release.stored) >= grace:
             return False
@@ -154,7 +160,9 @@ def release_hold(
     entropy: Entropy,
     recovery: str = "",
 ) -> Hold:
-    """Release a retention hold. If it was already released, the first release remains in effect. Raises `SigningKeyInvalid`."""
+    """Lift a retention hold. If the hold was already lifted, the time and reason recorded then remain in effect. May
+    raise `SigningKeyInvalid`.
+    """
     by = _require_trusted(repository, key, maintains=True)
     document = repository.head_of("hold-release") | {"id": hold.id, "time": time_text(now), "reason": reason}
     if recovery:
@@ -166,11 +174,15 @@ def release_hold(
 def read_holds(
     repository: Repository, *, only_breaks: bool = False, damage: list[errors.BackstayError] | None = None
 ) -> tuple[Hold, ...]:
-    """Return all retention holds, or only the holds for history breaks, oldest first.
+    """Return the retention holds, oldest first. With `only_breaks`, return only the holds that were placed because etcd
+    may have lost data (a history break).
 
-    Raises `ObjectDamaged`, `SignatureWrong` or `RepositoryNewer` for an invalid hold, but skips corrupt holds that have
-    been written off as lost. If `damage` is given, the error for a corrupt hold is appended to it instead of being
-    raised, unless the hold's ID shows that it is for a history break.
+    An invalid hold raises `ObjectDamaged`, `SignatureWrong` or `RepositoryNewer`, with two exceptions for corrupt
+    holds:
+
+    * A hold that an operator has acknowledged as lost is skipped.
+    * If a `damage` list is given, the error is appended to the list. The error is still raised if the hold's ID shows
+      that it was placed for a history break.
     """
     listed = {blob.name.removeprefix(PREFIX): blob.modified for blob in repository.store.list(PREFIX)}
     named: dict[str, list[str]] = {}
@@ -212,8 +224,8 @@ def unreadable_holds(repository: Repository) -> list[str]:
 
 
 def _decode_hold(repository: Repository, where: str, data: bytes) -> Hold:
-    # A revoked writer's holds remain in effect. Even if an attacker with a stolen key wrote a hold, it can only prevent
-    # deletions.
+    # A retention hold remains in effect after the key that signed it is revoked. This is safe even if an attacker wrote
+    # the hold with a stolen key, because a hold can only prevent deletions.
     fields, by = _open(repository, where, data, "hold", is_hold=True)
     hold = Hold(
         _own_id(fields, where.removeprefix(PREFIX)),
@@ -242,13 +254,15 @@ def _break_kind(fields: Fields) -> BreakKind | None:
 
 
 def _released(name: str) -> str:
-    """Return the ID of the hold that the object `name` releases, or an empty string if `name` is not a release."""
+    """If the repository object `name` records the removal of a retention hold, return the ID of that hold. Otherwise,
+    return an empty string.
+    """
     found = _RELEASE.fullmatch(name)
     return found[1] if found else ""
 
 
 def _release(repository: Repository, name: str, release_name: str, stored: datetime) -> HoldRelease | None:
-    """Read a release of the hold `name`, or return None if it cannot be verified."""
+    """Read the signed document that lifts the retention hold `name`. Return None if the document cannot be verified."""
     where = PREFIX + release_name
     try:
         fields, by = _open(repository, where, repository.fetch(where), "hold-release", is_hold=False)
@@ -278,8 +292,8 @@ def _open(repository: Repository, where: str, data: bytes, kind: str, *, is_hold
 
 
 def _own_id(fields: Fields, name: str) -> str:
-    """Return the signed hold ID after checking that it matches the object name. This prevents a release from being
-    copied to another hold.
+    """Return the hold ID from a signed document, after checking that it matches the document's file name. Without this
+    check, the document that releases one retention hold could be copied to release another.
     """
     if fields.text("id") != name:
         raise errors.SignatureWrong(

@@ -37,10 +37,11 @@ _KEPT_FOR = timedelta(days=30)
 
 @dataclass(frozen=True, slots=True)
 class LeaseState:
-    """The state of the newest maintenance lease. `number` is 0 if the repository has never had a lease.
+    """The state of the newest lease on the repository's maintenance lock. `number` is 0 if the repository has never had
+    a lease, and `seen` is the time of the last renewal.
 
-    `ended` is `released`, `broken`, or empty if the lease was not ended explicitly. `seen` is the time of the last
-    renewal.
+    `ended` records how the lease was ended: either "released" or "broken". It is empty if the lease was not ended
+    explicitly.
     """
 
     number: int

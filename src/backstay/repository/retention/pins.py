@@ -82,11 +82,11 @@ class Pin:
 def pinned(
     repository: Repository, manifest: Manifest, *, clock: Clock, entropy: Entropy, since: int = 0
 ) -> Iterator[Pin]:
-    """Protect a backup from pruning while the context is active.
+    """Pin a backup so that it is not pruned while the context is active.
 
-    Raises `PointNotFound` if the backup was pruned after it was selected. This check is skipped if the pin cannot be
-    written. `since` is the sequence number of the newest manifest that the caller had read when it selected the backup,
-    so that only later manifests need to be read.
+    The backup may already have been pruned since the caller selected it, in which case `PointNotFound` is raised. This
+    check is skipped if the pin cannot be written. The check only needs to read the manifests after sequence number
+    `since`, which is the newest one that the caller had read when it selected the backup.
     """
     pin = Pin(repository.pin_store, manifest.id, clock, entropy)
     try:
@@ -99,8 +99,8 @@ def pinned(
 
 @contextlib.contextmanager
 def reserved(repository: Repository, manifest: Manifest, since: int = 0) -> Iterator[None]:
-    """Pin a backup like `pinned`, and renew the pin in a background thread. Use this if the reader does not report
-    progress or waits for user input.
+    """Protect a backup from pruning as `pinned` does, but renew the protection (the pin) in a background thread. Use
+    this if the reader does not report progress, or if it waits for user input.
     """
     is_over = threading.Event()
     with pinned(repository, manifest, clock=SystemClock(), entropy=os.urandom, since=since) as pin:
@@ -144,7 +144,9 @@ def pinned_points(store: BlobStore, now: datetime) -> frozenset[str]:
 
 
 def remove_stale_pins(store: BlobStore, now: datetime) -> int:
-    """Delete long-expired pins left behind by killed processes, and return the number deleted."""
+    """Delete the pins (markers that a backup is in use) that killed processes left behind and that expired long ago.
+    Return the number deleted.
+    """
     count = 0
     for blob in store.list(PREFIX):
         if _NAME.fullmatch(blob.name) and blob.modified + 4 * TTL < now:
@@ -155,8 +157,8 @@ def remove_stale_pins(store: BlobStore, now: datetime) -> int:
 
 
 def _require_there(repository: Repository, manifest: Manifest, since: int) -> None:
-    """Raise `PointNotFound` if a manifest after sequence number `since` records that the backup was pruned, unless a
-    later manifest reinstates it.
+    """Raise `PointNotFound` if the backup has been pruned in the meantime. This is the case if a manifest after
+    sequence number `since` records the prune and no later manifest reinstates the backup.
     """
     is_swept = False
     try:
@@ -164,13 +166,13 @@ def _require_there(repository: Repository, manifest: Manifest, since: int) -> No
             if isinstance(later.change, Sweep | Recall) and manifest.sequence in later.change.points:
                 is_swept = isinstance(later.change, Sweep)
     except OvertakenError:
-        # Some later manifests are unavailable, so the whole catalogue is needed to determine whether the backup still
-        # exists.
+        # Some of the later manifests are unavailable, so they cannot show whether the backup was pruned. Look for it in
+        # the full list of backups instead.
         is_swept = all(point.id != manifest.id for point in read_catalogue(repository).points)
     except DAMAGE:
         pass
-        # A broken manifest chain does not mean that the backup was pruned. The corruption was already reported when the
-        # user selected the backup.
+        # Ignore the corruption, because a broken chain of manifests does not mean that the backup was pruned. It was
+        # already reported when the user selected the backup.
     if is_swept:
         raise errors.PointNotFound(
             f"backup {manifest.id} had expired and was pruned while this command was running",

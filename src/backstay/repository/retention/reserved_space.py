@@ -2,9 +2,10 @@
 
     gc/room-0 ... gc/room-3        placeholder files with random content
 
-A lease, the deletion marks and a prune commit must be written before anything can be deleted. If the storage is too
-full for them, backstay deletes the `gc/room-N` objects one at a time until the write succeeds. If that is not enough,
-it deletes old leases, old pins and the oldest verification results.
+Pruning has to write a few files before it can delete anything: a lease, the marks on the backups to delete, and a
+commit that records the prune. If the storage is too full for them, backstay deletes the placeholder files one at a time
+until the write succeeds. If that is not enough, it deletes old leases, old pins (markers that a backup is in use) and
+the oldest verification results.
 """
 
 import contextlib
@@ -23,7 +24,9 @@ _KEPT = 10
 
 
 def keep_room(store: BlobStore) -> None:
-    """Create any missing `gc/room-N` placeholder objects. Storage errors are ignored because the reserve is only a precaution."""
+    """Reserve storage space for pruning by creating any missing `gc/room-N` placeholder objects. Storage errors are
+    ignored because the reserve is only a precaution.
+    """
     with contextlib.suppress(errors.BackstayError):
         there = {blob.name for blob in store.list(PREFIX)}
         for number in range(PIECES):

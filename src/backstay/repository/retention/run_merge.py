@@ -94,7 +94,8 @@ def _follow(repository: Repository, lineage: str, runs: Sequence[RunReference]) 
     before = None
     for reader in readers:
         footer = reader.footer
-        # The revision ranges of two files may have a gap between them, so the state digests must also match.
+        # Consecutive files may have a gap between their revision ranges. To confirm that they fit together, also check
+        # that this file starts from the state digest with which the previous file ends.
         follows = before is None or (footer.start >= before.end and footer.before == before.after)
         if footer.lineage != lineage or not follows:
             raise errors.ChainBroken(
@@ -109,11 +110,12 @@ def _follow(repository: Repository, lineage: str, runs: Sequence[RunReference]) 
 def prove_row(
     repository: Repository, lineage: str, runs: Sequence[RunReference], run: RunReference, floor: int
 ) -> None:
-    """Raise `PointUnproven` unless the merged file `run` is equivalent to the original files `runs`. The files only
-    need to be equivalent for backups whose compact revision is at least `floor`.
+    """Verify that the merged data file `run` can replace the original files `runs`, and raise `PointUnproven` if it
+    cannot. It only has to replace them for backups whose compact revision is at least `floor`.
 
-    The check is independent of `thinned`: it compares digests of each key's newest record, of its last record up to
-    `floor` and of the records above `floor`. Read errors are propagated.
+    The check does not reuse the merge code in `thinned`. Instead, it compares digests of three sets of records: each
+    key's newest record, each key's last record up to revision `floor`, and all records after that revision. Read errors
+    are propagated.
     """
     if {original.kind for original in runs} - {ObjectClass.STATE, ObjectClass.MERGED}:
         raise _unproven(runs, run, "some of the original data files are of a type that cannot be merged")
@@ -151,7 +153,12 @@ def _ends(readers: Sequence[RunReader]) -> tuple[object, ...]:
 
 
 def _digests(records: Iterable[StoredRecord], floor: int) -> tuple[str, str, str]:
-    """Return digests of each key's newest record, each key's last record up to revision `floor`, and all records above `floor`."""
+    """Return three digests, which cover the following records:
+
+    * the newest record of each key
+    * the last record of each key up to revision `floor`
+    * all records after revision `floor`
+    """
     newest, settled, recent = DigestSum(), DigestSum(), DigestSum()
     last: StoredRecord | None = None
     old: StoredRecord | None = None

@@ -121,14 +121,16 @@ class RunReader:
         self.checks_name = False
         """Whether `frames` verifies the file against the SHA-256 in its name. `records` always does."""
         self.is_linked = False
-        """Whether the digests in the footer have been verified against a signed manifest, directly or through the other
-        files of the backup.
+        """Whether the digests in this file's footer have been verified against a signed manifest, either directly or
+        through the backup's other files.
         """
         self._is_encrypted = header.suite is not Suite.PLAINTEXT
         self._is_name_checked = False
         self._keys_of_frames: dict[int, tuple[bytes, ...]] = {}
-        """The keys in each frame read so far, recorded only for archive batches. A key falls within the range of
-        hundreds of batches but occurs in few of them, so this avoids reading the other frames again.
+        """A cache of the keys in each frame that has been read, kept only for archive batches.
+
+        Any one key falls within the key range of hundreds of batches, but occurs in only a few. The cache avoids
+        rereading the frames that do not contain it.
         """
 
     def notes(self) -> bytes:
@@ -170,8 +172,8 @@ class RunReader:
     def within(
         self, first: bytes, end: bytes, *, seek: Seek | None = None, since: int = 0, cache: FrameCache | None = None
     ) -> Iterator[StoredRecord]:
-        """Yield the records for the keys in [`first`, `end`) that `seek` does not skip. An empty `end` means no upper
-        bound.
+        """Yield the records for the keys in [`first`, `end`). An empty `end` means no upper bound. If `seek` is given,
+        it returns the next wanted key, and the keys in between are skipped.
 
         Records older than revision `since` may be omitted. Only the necessary frames are read and authenticated; the
         file's SHA-256 is not verified.
@@ -190,7 +192,9 @@ class RunReader:
                     yield record
 
     def frames_within(self, *, seek: Seek, since: int) -> Iterator[tuple[bytes, int]]:
-        """Yield frames like `frames`, skipping any that cannot contain keys selected by `seek` from revision `since` onwards."""
+        """Yield the frames that may contain keys selected by `seek` at revision `since` or later. The results have the
+        same form as those of `frames`.
+        """
         numbers = self._needed_frames(b"", b"", seek, since)
         for _, group in groupby(enumerate(numbers), key=lambda counted: counted[1] - counted[0]):
             consecutive = [number for _, number in group]
@@ -210,14 +214,15 @@ class RunReader:
         return found[-1] if found else None
 
     def authenticate(self) -> None:
-        """Verify that this is the file referenced by the manifest, before a reader relies on its footer to skip frames.
+        """Verify that this is the file referenced by the manifest. This must be done before a reader uses the file's
+        footer to skip frames.
 
-        Frame authentication only shows that a frame belongs to the footer. Anyone can forge an entire file, either
-        without a key or with a new key encrypted to the public recipients. However, a forger who cannot decrypt the
-        backup does not know the digests that the footer must contain, unless the file is small enough for its content
-        to be guessed.
+        Authenticating a frame only shows that it matches the footer, and an attacker could have forged both. Anyone can
+        create an entire file, either without a key or with a new key encrypted to the recipients' public keys. However,
+        the footer must contain certain digests. An attacker who cannot decrypt the backup does not know them, unless
+        the file is so small that its content can be guessed.
 
-        An encrypted file is therefore trusted if it is not small and its digests have been verified (`is_linked`). All
+        A file is therefore trusted if it is encrypted, is not small and has had its digests verified (`is_linked`). All
         other files are hashed.
         """
         is_vouched_for = self._is_encrypted and self.is_linked and not self.is_in_memory

@@ -140,7 +140,9 @@ def decode_entries(content: bytes, where: str) -> Iterator[BucketElement]:
 
 
 def _implied_main(rest: bytes) -> int:
-    """Return the mod revision at the start of a value whose key field has been removed, or -1 if there is none."""
+    """Return the mod revision from `rest`, an encoded key-value record whose key field has been removed. The revision
+    is read from the start of the data. Return -1 if it is not there.
+    """
     found = _MOD.match(rest)
     if not found:
         return -1

@@ -69,7 +69,10 @@ class _File(Protocol):
 
 
 class WrittenRun:
-    """A finished data file, stored in a temporary file or `staged` at its destination. Use it as a context manager."""
+    """A finished data file. Use it as a context manager.
+
+    The data is either in a temporary file or already staged at its destination, in which case `staged` is set.
+    """
 
     def __init__(
         self, file: _File | StagedBlob, footer: Footer, salt: bytes, sha256: str, size: int, plain: str

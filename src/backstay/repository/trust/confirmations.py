@@ -1,14 +1,15 @@
-"""Record which archive batches remain valid after their writer is revoked. These lists, called confirmations, are
-signed by the root key.
+"""Record which archive batches remain valid after the key that signed them is revoked. Such a list is called a
+confirmation, and is signed by the root key.
 
     confirmations/5d1c9f3a77e2b014     writer, revoked, time, batches
 
-A revocation specifies the first manifest that is no longer trusted. Archive batches have no equivalent ordering, and an
-attacker with the key could sign a batch for any time. A confirmation therefore lists the batches that exist at the time
-of the revocation. It identifies them by the hashes in their names, so they do not need to be decrypted.
+For backups, a revocation specifies the first manifest that is no longer trusted. This does not work for archive
+batches: they have no equivalent ordering, and an attacker with the key could sign a batch with any timestamp. A
+confirmation therefore lists the batches that exist when the key is revoked. The batches are identified by the hashes in
+their names, so they do not need to be decrypted.
 
-A confirmation applies to one revocation. It no longer applies if the owner revokes the same key again from an earlier
-backup.
+A confirmation belongs to one revocation. It becomes invalid if the repository's owner revokes the same key again,
+starting from an earlier backup.
 """
 
 import re
@@ -29,9 +30,13 @@ lazy from backstay.repository.notes.note import read_notes
 _KIND = "confirmation"
 _NAME = re.compile(rf"{object_names.CONFIRMATIONS}[0-9a-f]{{16}}")
 _DIGITS = 32
-"""The number of hex digits of each archive batch's SHA-256 that a confirmation lists."""
+"""The number of hex digits of the SHA-256 that identify an archive batch in a confirmation, which is the list of
+batches that remain valid after their signing key is revoked.
+"""
 _MOST_BATCHES = 100_000
-"""The maximum number of archive batches per confirmation, because the document size is limited."""
+"""The maximum number of archive batches that one confirmation (a signed list of valid batches) can contain. It keeps
+the document within the size limit.
+"""
 
 
 class _Confirmation(NamedTuple):
@@ -63,16 +68,16 @@ def confirm_batches(
 
 
 class ConfirmedBatches:
-    """The lists of archive batches that remain valid after their writer is revoked. They are read from the repository
-    on first use.
+    """The lists of archive batches that are still trusted even though the signing key of the host that wrote them has
+    been revoked. The lists are read from the repository on first use.
     """
 
     def __init__(self, repository: Repository) -> None:
         self._repository = repository
 
     def has(self, writer: TrustedWriter, sha256: str) -> bool:
-        """Check whether the archive batch with this hash is confirmed as valid for the revoked `writer`. Storage errors
-        are propagated.
+        """Check whether an archive batch is still trusted although its writer has been revoked. This is the case if its
+        hash is in the signed list of batches that was stored for this revocation. Storage errors are propagated.
         """
         return any(
             sha256[:_DIGITS] in found.batches and found.writer == writer.key and found.revoked == _limits(writer)
@@ -87,8 +92,8 @@ class ConfirmedBatches:
 
 
 def _limits(writer: TrustedWriter) -> dict[str, int]:
-    """Return the first sequence number in each lineage at which a revoked writer is no longer trusted. Entries of 0 are
-    omitted because 0 is the default for an unlisted lineage.
+    """Return the point from which a revoked signing key is no longer trusted, as a sequence number for each lineage
+    (chain of backups). Entries of 0 are omitted because an unlisted lineage defaults to 0.
     """
     return {lineage: first for lineage, first in (writer.revoked or {}).items() if first}
 

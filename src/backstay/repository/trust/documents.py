@@ -46,11 +46,11 @@ _LABEL = re.compile(rf"[^\x00-\x1f\x7f]{{1,{_LONGEST_LABEL}}}")
 
 @dataclass(frozen=True, slots=True)
 class TrustedWriter:
-    """A key that signs manifests. `revoked` maps each lineage to the first sequence number at which the key is no
-    longer trusted.
+    """A key that is authorised to sign manifests. Two fields can restrict it. Each maps a lineage (chain of backups) to
+    the first sequence number at which the restriction applies.
 
-    `only_backs_up` maps each lineage to the first sequence number at which this writer's maintenance commits are
-    ignored. It is None if the writer may perform maintenance.
+    * `revoked`: the key is no longer trusted.
+    * `only_backs_up`: the key's maintenance commits are ignored. None if the key may perform maintenance.
     """
 
     key: str
@@ -90,9 +90,7 @@ class TrustedRecipient:
 
     @property
     def is_service(self) -> bool:
-        """Whether this recipient's key slots are wrapped by a key management service. If the service is down, the slot
-        is added later.
-        """
+        """Whether this recipient is a key management service. If the service is down, the data key is encrypted for it later."""
         return self.type != AGE
 
 
@@ -109,10 +107,12 @@ class Trust:
     sha256: str = field(default="", compare=False)
     format: int = NEWEST_FORMAT
     root: str = ""
-    """The public key that replaced the root keys in the repository description, or an empty string if they were not replaced."""
+    """The repository's new public root key, which supersedes the root keys listed in the repository's description file.
+    Empty if the root keys have never been replaced.
+    """
     description: str = ""
-    """The SHA-256 of the repository description, stored when `root` is set. It prevents the old root key from signing a
-    new description that disables encryption.
+    """The SHA-256 of the repository description, stored once the root key has been replaced (`root` is set). Without
+    this hash, the old root key could still be used to sign a new description that disables encryption.
     """
 
     @property
@@ -138,9 +138,11 @@ def require_label(label: str) -> str:
 def encode_trust(
     trust: Trust, repository: str, previous: str, root: SigningKey, new_root: SigningKey | None = None
 ) -> bytes:
-    """Encode and sign a trust document. `previous` is the SHA-256 of the previous document, or empty for the first.
+    """Encode and sign a trust document, which lists who may write and decrypt backups. `previous` is the SHA-256 of the
+    previous document, or empty for the first.
 
-    If the document introduces a new root key, `new_root` is the signing key for `trust.root`.
+    If the document replaces the repository's root key, pass the new key as `new_root`. It must be the private key for
+    `trust.root`.
     """
     fields = head_of("trust", repository) | {
         "number": trust.number,
@@ -233,8 +235,8 @@ def _writer(fields: Fields, *, with_role: bool) -> TrustedWriter:
 
 
 def _limits(fields: Fields, name: str) -> Mapping[str, int] | None:
-    """Decode a writer restriction, which maps each lineage to the sequence number at which the restriction begins.
-    Return None if the writer is not restricted.
+    """Decode a restriction on a trusted host, such as its revocation. For each backup chain (lineage), the result gives
+    the sequence number at which the restriction begins. Return None if the host is not restricted.
     """
     found = fields.take(name)
     if found is not None and (

@@ -1,8 +1,11 @@
-"""Rotate a repository's private keys: the recovery kit, identities or both.
+"""Rotate a repository's private keys: the recovery kit, the identities that decrypt backups, or both.
+
+Each epoch (at most a day) has its own encryption key. A key slot is a file that contains this key, encrypted for one
+identity. The steps are:
 
     1  add a key slot for each new identity to every epoch
     2  verify that the new identities can decrypt the backups
-    3  re-sign the old root key's notes with the new root key
+    3  use the new root key to re-sign the notes that the old root key signed
     4  store one trust document that lists the new keys instead of the old keys
     5  repeat 1 and 2 for any epoch started in the meantime, record the new slots' hashes and delete the old slots
 
@@ -61,8 +64,9 @@ class KeyReplacement:
 class Replaced:
     """The result of a key rotation.
 
-    `unopened` contains the key epochs that a new key cannot decrypt. `locked` contains the other epochs that still have
-    a key slot for an old key.
+    Backups are encrypted with epoch keys, and a key slot is a copy of an epoch key that is encrypted for one recipient.
+    `unopened` contains the epochs that one of the new keys cannot decrypt. `locked` contains the remaining epochs that
+    still have a key slot for an old key.
     """
 
     is_changed: bool
@@ -94,7 +98,8 @@ def replace_keys(
             _sign_notes_again(repository, new_root)
         put_trust(repository, root, now=now, recipients=replacement.recipients_after(repository), new_root=new_root)
         repository.read_trust()
-    # List the old slots first so that the decryption test covers all of their epochs.
+    # List the old key slots before the decryption test, so that the test covers every encryption key whose old slots
+    # may be deleted.
     listed = _old_slots(repository, replacement)
     unopened = _add_slots(repository, replacement, progress)
     _note_hashes(repository, replacement, unopened, replacement.root or root, now)
@@ -111,7 +116,9 @@ def replace_keys(
 
 
 def _add_slots(repository: Repository, replacement: KeyReplacement, progress: Progress) -> frozenset[EpochId]:
-    """Add and test key slots for the new identities (steps 1 and 2). Return the epochs that any new identity cannot decrypt."""
+    """Give the new private keys access to the backups and test them (steps 1 and 2). Each epoch, which lasts at most a
+    day, has its own encryption key. Return the epochs that at least one of the new private keys cannot decrypt.
+    """
     rewrap(repository, plan_rewrap(repository, tuple(replacement.recipients), remove_stale=False), progress)
     catalogue = read_catalogue(repository)
     unopened: set[EpochId] = set()
@@ -124,8 +131,8 @@ def _add_slots(repository: Repository, replacement: KeyReplacement, progress: Pr
 def _require_opened(repository: Repository, unopened: frozenset[EpochId]) -> None:
     """Raise `KeyUnavailable` unless the new keys can decrypt the newest backup.
 
-    Older backups are allowed to fail, because a corrupt one must not prevent the old keys from being revoked. They do
-    cause the error if none of the given private keys has decrypted a backup.
+    An older backup that cannot be decrypted is normally tolerated, because a corrupt backup must not prevent the old
+    keys from being revoked. However, it is an error if the given private keys have not decrypted any backup at all.
     """
     if not repository.is_sealed:
         return
@@ -145,12 +152,13 @@ def _require_opened(repository: Repository, unopened: frozenset[EpochId]) -> Non
 def _note_hashes(
     repository: Repository, replacement: KeyReplacement, unopened: frozenset[EpochId], root: SigningKey, now: datetime
 ) -> None:
-    """Record the hashes of the new key slots in a signed note.
+    """Record the hashes of the new key slots (the encrypted copies of the backup encryption keys) in a signed note.
 
-    The manifests do not contain these hashes, so `verify` and `repair` could not otherwise detect corruption in the
-    slots.
+    The manifests do not contain these hashes, so without the note, `verify` and `repair` could not detect a corrupt
+    slot.
     """
-    repository.losses = None  # Clear the cache because replacing the root key changes which notes are valid.
+    # Clear the cached records of lost files. Replacing the root key changes which of these signed records are valid.
+    repository.losses = None
     proven = [epoch for epoch in epochs(repository) if epoch not in unopened]
     names = {object_names.slot(epoch, new.id, new.type) for epoch in proven for new in replacement.recipients}
     unnoted = names.intersection(slot_names(repository)) - written_off(repository).slots.keys()
@@ -164,10 +172,11 @@ def _old_slots(repository: Repository, replacement: KeyReplacement) -> list[str]
 
 
 def _sign_notes_again(repository: Repository, new_root: SigningKey) -> None:
-    """Re-sign the old root key's notes with the new root key (step 3).
+    """Re-sign the repository's notes with the new root key if the old root key signed them. This is step 3 of the key
+    replacement.
 
-    Notes signed by the old key can no longer be trusted, because anyone with that key could add a note that lets
-    backups expire.
+    The old signatures can no longer be trusted, because anyone who has the old key could add a note that lets backups
+    expire.
     """
     for prefix in _SIGNED_BY_ROOT:
         for blob in repository.store.list(prefix):

@@ -1,8 +1,8 @@
-"""Revoke a writer and determine which parts of the change archive are lost as a result.
+"""Revoke a host's signing key and determine which parts of the change archive are lost as a result.
 
-By default, everything that the writer has stored remains valid, so its archive batches are confirmed. If the key was
-stolen, the operator specifies the first backup that is no longer trusted. In that case, none of the batches are
-confirmed, because it is impossible to know which were signed by the attacker.
+By default, everything that the host has stored remains valid, so the revocation confirms that its archive batches can
+still be trusted. If the key was stolen, the operator specifies the first backup that is no longer trusted. In that
+case, none of the batches are confirmed, because it is impossible to know which were signed by the attacker.
 """
 
 import copy
@@ -34,7 +34,9 @@ class ArchiveLoss(NamedTuple):
 
 
 def archive_loss(repository: Repository, catalogue: Catalogue, revoked: TrustedWriter) -> ArchiveLoss:
-    """Return the change archive ranges that would be lost if the writer were revoked without confirming its archive batches."""
+    """Return the parts of the change archive that could no longer be restored if a host's write access were revoked.
+    This assumes that the archive batches signed by that host are not confirmed as trustworthy.
+    """
     changed = copy.copy(repository)
     changed.trust = replace(repository.trust, writers=_with(repository, revoked))
     before = Timeline(repository, catalogue.points)
@@ -52,11 +54,11 @@ def put_revocation(
     entropy: Entropy,
     successor: TrustedWriter | None = None,
 ) -> None:
-    """Store a trust document in which `revoked` replaces the writer with the same key. Raises the same errors as
-    `put_trust`.
+    """Revoke a writer by storing a new trust document (the repository's list of trusted keys). `revoked` replaces the
+    entry with the same key, and `successor` is an optional new writer to add in the same document.
 
-    `successor` is an optional new writer to add in the same document. If the key was already revoked, no further
-    archive batches are confirmed.
+    If the key had already been revoked, no more of its archive batches are confirmed as valid. Raises the same errors
+    as `put_trust`.
     """
     require_root(repository, root)
     before = repository.trust.writer(revoked.key)

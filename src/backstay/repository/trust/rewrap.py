@@ -92,11 +92,12 @@ def require_all_trust(catalogue: Catalogue) -> None:
 def plan_rewrap(
     repository: Repository, recipients: Sequence[TrustedRecipient], *, remove_stale: bool = True
 ) -> RewrapPlan:
-    """Find the key slots that are missing for `recipients`. If `remove_stale` is set, also find the slots that belong
-    to other recipients.
+    """Find the key slots (data keys encrypted for one recipient) that are missing for `recipients`. If `remove_stale`
+    is set, also find the slots of all other recipients so that they can be removed.
 
-    With `remove_stale`, a missing trust document raises `RepositoryRolledBack`. Otherwise, a valid recipient could lose
-    its slots because an older document does not list it.
+    Removal needs the current list of recipients, because an older trust document may omit a valid recipient, which
+    would then lose its slots. With `remove_stale`, `RepositoryRolledBack` is therefore raised if a trust document is
+    missing.
     """
     if remove_stale:
         require_all_trust(read_catalogue(repository))
@@ -135,21 +136,25 @@ def rewrap(repository: Repository, plan: RewrapPlan, progress: Progress | None =
 
 
 def note_slot_hashes(repository: Repository, recipient: TrustedRecipient, root: SigningKey, now: datetime) -> None:
-    """Sign the hashes of a recipient's current key slots, which then take precedence over the hashes in the manifests."""
+    """Record and sign the hashes of a recipient's current key slots (the copies of the encryption keys that are
+    encrypted to that recipient). These hashes then take precedence over those in the manifests.
+    """
     names = (name for name in slot_names(repository) if object_names.slot_recipient(name) == recipient.id)
     hashes = {name: sha256_text(repository.fetch(name)) for name in names}
     put_write_off(repository, Losses(slots=hashes), root, now=now, entropy=os.urandom)
 
 
 def _lock_like_others(repository: Repository, slot: MissingSlot) -> None:
-    """Lock a new key slot for as long as the other slots of its epoch.
+    """Apply an object lock to a new key slot (a recipient's copy of the encryption keys). The lock lasts as long as the
+    locks on the other slots for the same key epoch.
 
-    A locked backup is protected only while the slots for the current keys are also locked.
+    A backup cannot be decrypted without a key slot, so a locked backup is protected only while the slots for the
+    current keys are also locked.
     """
     store = repository.store
     if store.features().locks is Answer.NO:
         return
-    # Credentials that cannot set locks have not locked the other slots either.
+    # Ignore these errors: if the credentials cannot set object locks, they did not lock the other key slots either.
     with suppress(errors.LockUnsupported, errors.StorageDenied):
         others = store.list(f"{object_names.KEYS}{slot.epoch}/")
         until = max(filter(None, (store.locked_until(blob.name) for blob in others)), default=None)

@@ -96,10 +96,13 @@ class Revocation:
 
 
 def plan_revocation(catalogue: Catalogue, writer: TrustedWriter, since: Mapping[str, int]) -> Revocation:
-    """Plan the revocation of `writer`. `since` maps a lineage to the first sequence number that is no longer trusted.
+    """Plan the revocation of a writer's signing key.
 
-    In all other lineages, the writer's existing backups remain valid and its later backups are ignored. A second
-    revocation can only extend the set of ignored backups. Raises `PointNotFound` if a lineage does not exist.
+    By default, the writer's existing backups remain valid and its later backups are ignored. To distrust existing
+    backups too, pass `since`, which maps a lineage (chain of backups) to its first untrusted sequence number. Revoking
+    a writer again can only extend the set of ignored backups.
+
+    Raises `PointNotFound` if a lineage does not exist.
     """
     newest = {lineage.id: _newest(catalogue, lineage.id) for lineage in catalogue.lineages}
     for unknown in since.keys() - newest.keys():
@@ -123,16 +126,16 @@ def plan_revocation(catalogue: Catalogue, writer: TrustedWriter, since: Mapping[
 def with_maintainers(
     catalogue: Catalogue, writers: Sequence[TrustedWriter], keys: Collection[str]
 ) -> tuple[TrustedWriter, ...]:
-    """Return `writers` with updated roles, so that only the writers in `keys` may perform future maintenance. Earlier
-    maintenance remains valid.
+    """Return `writers` with updated roles, so that only those whose signing keys are in `keys` may perform maintenance
+    from now on. Maintenance that other writers have already performed remains valid.
     """
     so_far = {lineage.id: lineage.last + 1 for lineage in catalogue.lineages}
 
     def role(writer: TrustedWriter) -> Mapping[str, int] | None:
         if writer.key in keys:
             return None
-        # Test for None, because an empty mapping is also a restriction: it means that all of the writer's maintenance
-        # commits are ignored.
+        # Compare with None, because only None means that the writer is unrestricted. An empty mapping means that all of
+        # the writer's maintenance commits are ignored.
         return so_far if writer.only_backs_up is None else writer.only_backs_up
 
     return tuple(replace(writer, only_backs_up=role(writer)) for writer in writers)
@@ -145,7 +148,7 @@ def hosts_with_backups(repository: Repository, catalogue: Catalogue) -> list[str
 
 
 def _newest(catalogue: Catalogue, lineage: str) -> int:
-    """Return the highest sequence number in a lineage, regardless of which writer signed the manifest."""
+    """Return the highest manifest sequence number in a backup chain (lineage), regardless of which host signed the manifest."""
     return max(
         (
             manifest.sequence

@@ -38,16 +38,17 @@ defined below.
 type PutCall = tuple[Literal[Op.PUT], Conn, Token, bytes, bytes, int, int]
 """A Put request, as (op, conn, token, key, value, lease, bits). The bits are defined below."""
 type RawCall = tuple[Op, Conn, Token, bytes, CallId]
-"""Any other unary call, as (op, conn, token, body, call) with a protobuf body. If the reply is None, the handler
-responds later with `Transport.answer`.
+"""Any other unary call, as (op, conn, token, body, call), where the body is encoded as protobuf. The handler can defer
+its response by returning None and calling `Transport.answer` later.
 """
 type StreamCall = tuple[Op, Conn, Token, StreamId, Op, bytes]
 """A stream event, as (OPEN | MESSAGE | HALF_CLOSE | CANCEL, conn, token, stream, method, body).
 
 If the client sends only one request (Snapshot, RangeStream, Observe), that request is the body of OPEN. Otherwise the
-body of OPEN is empty and each request is a MESSAGE. If a client cancels a `RawCall`, the handler receives a CANCEL with
-the `CallId` in place of the stream, because a cancelled Lock must delete its key. Stream IDs and call IDs never
-collide.
+body of OPEN is empty and each request is a MESSAGE.
+
+CANCEL is also sent when a client cancels a `RawCall`, because the handler must delete the key of a cancelled Lock call.
+The stream field then contains the `CallId`. Stream IDs and call IDs never collide.
 """
 type Call = RangeCall | PutCall | RawCall | StreamCall
 
@@ -107,8 +108,8 @@ class Journal(Protocol):
 
     @property
     def watermark(self) -> extension.Watermark | None:
-        """The object from which the Rust extension learns which entries are on disk, so that it can send replies
-        without calling Python. It is None if Python writes the WAL.
+        """Reports to the Rust extension which WAL entries are on disk, so that the extension can send replies without
+        calling Python. None if Python writes the WAL.
         """
         ...
 
@@ -171,7 +172,9 @@ class Transport(Protocol):
         ...
 
     def answer_in_parts(self, call: CallId, parts: list[bytes]) -> None:
-        """Send a deferred response like `answer`, passing it in parts because joining a large response would delay other calls."""
+        """Send a deferred response, like `answer`, but take it as a list of byte strings. Concatenating a large
+        response first would delay other calls.
+        """
         ...
 
     def delay(self) -> float:

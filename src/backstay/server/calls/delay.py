@@ -8,7 +8,9 @@ from collections import deque
 
 TICK_SECONDS = 0.1
 CATCH_UP_TICKS = 20
-"""The number of ticks for which a stall is still counted, which gives the server time to handle the delayed calls."""
+"""The number of ticks after a stall during which it still counts towards the measured delay. This gives the server time
+to handle the calls that queued up during the stall.
+"""
 
 
 class DelayMeter:
@@ -24,7 +26,9 @@ class DelayMeter:
         self._last_tick = now
 
     def seconds(self, now: float) -> float:
-        """Return the total delay of the recent ticks and the next tick, in seconds."""
+        """Return how long the database thread has recently been stalled, in seconds. This is the total lateness of the
+        recent ticks, plus the time by which the next tick is already overdue.
+        """
         return sum(self._lateness) + self._late_by(now)
 
     def _late_by(self, now: float) -> float:

@@ -50,7 +50,9 @@ RAW_CALL_LENGTH = 5
 """The length of a `RawCall` tuple, which distinguishes it from other calls. The last element is the `CallId`."""
 
 Wake = Callable[[], Sequence[bytes] | None]
-"""A callback that another thread schedules on the event loop thread. It returns the entries to append to the journal."""
+"""A callback that runs on the event loop thread at the request of another thread. It returns the entries to append to
+the journal.
+"""
 Deliver = Callable[[Reply], None]
 """A callback that sends a response to the client. It must not raise, even if the client has disconnected."""
 

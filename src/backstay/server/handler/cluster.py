@@ -29,8 +29,9 @@ NOT_ENOUGH_STARTED = Refusal("Unknown", "etcdserver: re-configuration failed due
 VERSION_BEFORE_A_VOTE = "3.5.0"
 """The cluster version to store before a second voting member is added.
 
-A joining member requests the cluster version, and etcd cannot set one without a leader. etcd 3.4 cannot read this
-entry. Later releases can, and they set a newer version once they have elected a leader.
+The version must be stored in advance because a joining member requests it, and etcd cannot set it without a leader.
+etcd 3.4 cannot read this entry. Later etcd versions can, and they raise the cluster version once they have elected a
+leader.
 """
 MOST_LEARNERS = 1
 """The default value of etcd's `--max-learners`."""

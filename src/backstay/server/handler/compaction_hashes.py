@@ -55,9 +55,10 @@ class CompactionHashes:
 
     def compute(self, context: HandlerContext, revision: int, compacted: Revision, *done: Done) -> None:
         """Compute the hash of the current data on a background thread. `compacted` is the previous compact revision.
+        May raise `Refused`.
 
-        `done` is called even if the database is corrupt, in which case the next hash request reports the error. May
-        raise `Refused`.
+        The `done` callbacks are called afterwards, even if the hash could not be computed because the database is
+        corrupt. That error is reported by the next hash request.
         """
         plan = plan_hash_kv(context.engine.state, Revision(revision), compacted, is_compacting=True)
 

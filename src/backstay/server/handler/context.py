@@ -87,8 +87,8 @@ class HandlerContext:
         return outcome
 
     def note_raised(self) -> None:
-        """Collect the WAL entries that the engine generated internally (see `Engine.take_raised`). Call this after a
-        rejected request or a lease keep-alive.
+        """Collect the WAL entries that the engine generated itself (see `Engine.take_raised`). Call this after a
+        rejected request, which may have activated an alarm, and after a keep-alive, which may have updated a lease.
         """
         self.entries += self.engine.take_raised()
 

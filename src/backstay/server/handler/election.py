@@ -169,8 +169,8 @@ class Observe(OneRequestStream):
         self._observers[stream].leader = item.key
         response = election_pb2.LeaderResponse(header=self._context.header(revision), kv=encode_pair(item))
         if self._context.transport.send(stream, response.SerializeToString()) > SLOW_BYTES:
-            # Proclamations must not be skipped, so close the stream of a slow client. The client can then query the
-            # current leader.
+            # The client is reading too slowly, but it must not miss a leader announcement (proclamation), so close its
+            # stream. The client can then query the current leader.
             self.cancelled(stream)
             self._context.transport.finish(stream, *TOO_SLOW)
 

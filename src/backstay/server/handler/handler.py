@@ -122,7 +122,8 @@ class StoreHandler:
         self.watching.hand_out()
 
     def _finish_reads(self, revision: int) -> None:
-        self.watching.hand_out()  # The watch hub may still hold events that have not been read.
+        # Send pending watch events first, because some may not have been read from the database yet.
+        self.watching.hand_out()
         self._long_reads.finish_below(revision)
 
     def _stream_event(self, call: Call) -> None:

@@ -74,7 +74,9 @@ class LockQueue:
         return self._edge(prefix, identity, SortOrder.ASCEND)
 
     def wait(self, call: CallId, position: QueuePosition, caller: Caller, in_front: Callable[[], None]) -> None:
-        """Call `in_front` as soon as the queue contains no older key, which may be immediately."""
+        """Wait for the caller's key to reach the front of the queue, and then call the `in_front` callback. If there is
+        no older key in the queue, the callback runs immediately.
+        """
         older = self._edge(position.prefix, caller.login(), SortOrder.DESCEND, before=position.revision)
         if older is None:
             in_front()

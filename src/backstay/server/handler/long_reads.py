@@ -30,8 +30,8 @@ class LongReads:
         self._is_scheduled = False
 
     def begin(self, owner: Hashable, slices: Iterator[None], oldest: int) -> None:
-        """Schedule `slices` to be advanced one step at a time until it is exhausted. `oldest` is the lowest revision
-        that it may read.
+        """Start a long read, which runs in steps until the iterator `slices` is exhausted. `oldest` is the lowest
+        revision that the read may access.
         """
         self._reads[owner] = _Read(slices=slices, oldest=oldest)
         self._schedule()
@@ -41,10 +41,10 @@ class LongReads:
         self._reads.pop(owner, None)
 
     def postpone(self, revision: int, compact: Callable[[], None]) -> bool:
-        """Defer `compact` until the current reads below `revision` have finished. If there are no such reads, return
-        False without calling it.
+        """Postpone a compaction until the running reads below `revision` have finished, and then call `compact`. If
+        there are no such reads, return False without calling `compact`.
 
-        Reads that start later are ignored, because they could otherwise starve the compaction.
+        The compaction does not wait for reads that start later, because they could delay it indefinitely.
         """
         if owners := self._below(revision):
             self._waiting.append((owners, compact))

@@ -219,9 +219,10 @@ class Watching:
                 self._send_one_by_one(watchers, batch, messages, late)
 
     def _routes(self, group: WatcherGroup) -> _Routes:
-        """Return the routing table for a watcher group, or an empty table if any watcher needs individual messages.
+        """Return the routing table that lists the streams and watch IDs of a watcher group.
 
-        Watchers that accept fragments and internal watchers need individual messages.
+        The table is empty if the group contains an internal watcher or one that accepts fragments, because those
+        watchers must be sent individual messages.
         """
         if group.routes is None:
             ids: dict[StreamId, list[bytes]] = {}

@@ -1,7 +1,9 @@
 """Encode event batches as WatchResponse messages. Events that are sent to many watchers are encoded only once.
 
-0a HEADER  10 watch_id  [20 01 28 compact_revision: cancelled]  [38 01: fragment]  5a EVENT  5a EVENT ...
-EVENT      [08 01: deletion]  12 KEYVALUE  [1a KEYVALUE: previous]
+In this wire layout, protobuf tags are in hex and optional fields are in brackets:
+
+    0a HEADER  10 watch_id  [20 01 28 compact_revision: cancelled]  [38 01: fragment]  5a EVENT  5a EVENT ...
+    EVENT      [08 01: deletion]  12 KEYVALUE  [1a KEYVALUE: previous]
 """
 
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence

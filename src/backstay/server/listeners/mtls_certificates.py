@@ -84,9 +84,9 @@ class ListenerCertificates[Made]:
         except (ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType) as problem:
             _log.warning("rejected a client because its certificate cannot be decoded (%s)", _words(problem))
             return None
-        if (
-            not begins <= datetime.now(UTC) <= ends
-        ):  # The TLS library skips the validity period check if the client presents the CA certificate itself.
+        if not begins <= datetime.now(UTC) <= ends:
+            # Check the validity period here, because the TLS library skips this check if the client presents the CA
+            # certificate itself.
             return None
         files = self.files
         if files.allowed_common_names and name not in files.allowed_common_names:

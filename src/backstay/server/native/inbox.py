@@ -52,8 +52,8 @@ class WireInbox(Inbox):
         self._wire = wire
         self._watermark = watermark
         self._is_opened_here = journal.watermark is None
-        """Whether this inbox must advance the durability watermark itself, which is the case if the journal is
-        implemented in Python.
+        """Whether this inbox must itself advance the watermark that tracks which writes are on disk. This is the case
+        if the journal is implemented in Python.
         """
         self._wire_failure: Exception | None = None
         """The exception raised by the handler on the Rust I/O thread, if any. No further calls may be handled once it is set."""
@@ -158,8 +158,8 @@ class WireInbox(Inbox):
 
     @contextmanager
     def _lending(self) -> Iterator[None]:
-        """Let the Rust I/O thread run the handler for a few gets and puts while this thread is idle, which saves two
-        thread wake-ups.
+        """While this thread is idle, let the Rust I/O thread handle a few gets and puts itself by calling the request
+        handler directly. This avoids two thread wake-ups.
         """
         # A put may generate events for an HTTP/1.1 client, and only the event loop thread may deliver them.
         if not self._open and self.failure is None and self._wire_failure is None:
@@ -303,7 +303,7 @@ class StreamProducer:
 def _close(bodies: Iterator[bytes]) -> None:
     close = getattr(bodies, "close", None)
     if close is not None:
-        # Raised if a worker is still running the generator. That is harmless because no further messages are
-        # requested.
+        # `close` raises ValueError if a worker is still running the generator. This is harmless, because no further
+        # messages are requested from the generator.
         with suppress(ValueError):
             close()

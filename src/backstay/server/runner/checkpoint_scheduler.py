@@ -33,8 +33,8 @@ _UNUSED_SHARE, _UNUSED_BYTES = 4, 4 << 20
 _QUOTA_SHARE = 10
 _LEAST_LOG_BYTES = 1 << 20
 _SHARE_OF_TIME = 20
-"""The minimum pause after a checkpoint, as a multiple of the time that it took. The pause only postpones checkpoints
-that are due because of `snapshot_count`.
+"""The minimum pause after a checkpoint, as a multiple of the checkpoint's duration. Only checkpoints triggered by
+`snapshot_count` wait for this pause.
 """
 _RETRY_SECONDS = 60.0
 
@@ -124,8 +124,8 @@ class Checkpointing:
         self._builder.sealing = sealing
 
     def start(self, finished: Callable[[], None]) -> None:
-        """Start a checkpoint if one is due. When `finished` is called from the checkpoint thread, the caller must run
-        `finish` on the event loop thread.
+        """Start a checkpoint if one is due. The checkpoint thread calls the callback `finished` when it is done. The
+        caller must then run the `finish` method on the event loop thread.
         """
         if not self.is_due or self._is_closing:
             return

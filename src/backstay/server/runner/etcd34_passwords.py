@@ -2,13 +2,14 @@
 
 etcd 3.4 writes plain-text passwords to its WAL. Later releases and backstay write a hash instead, which 3.4 ignores.
 
-* etcd 3.4 writes `UserAdd{password: "wonderland"}`. When backstay opens the data directory, it hashes the password and
-  writes the hash to the WAL.
-* backstay writes `UserAdd{hashedPassword: "JDJh..."}`, for which 3.4 would set an empty password and let anyone log in.
-  The entry therefore also contains an unguessable `password`, which later releases ignore.
+* From etcd 3.4 to backstay: the WAL contains `UserAdd{password: "wonderland"}`. When backstay opens the data directory,
+  it hashes the password and writes the hash to the WAL.
+* From backstay to etcd 3.4: the WAL contains `UserAdd{hashedPassword: "JDJh..."}`. etcd 3.4 would set an empty password
+  and let anyone log in. To prevent this, the entry also contains an unguessable `password`, which later releases
+  ignore.
 
-This entry alone would lock the legitimate user out on 3.4. On shutdown, backstay therefore also writes the hashes to
-the database file, where 3.4 can read them.
+On 3.4, the unguessable password would lock out the legitimate user too. When backstay shuts down, it therefore also
+writes the hashes to the database file, where 3.4 can read them.
 """
 
 import base64
@@ -33,8 +34,8 @@ _log = logging.getLogger(__name__)
 
 
 def unguessable_password(hashed: str) -> str:
-    """Return the placeholder `password` that etcd 3.4 reads from a WAL entry. It is a prefix of the hash, so it cannot
-    be guessed without knowing the hash.
+    """Return a dummy plain-text password for a WAL entry, because etcd 3.4 ignores the hash in the entry and would set
+    an empty password. The dummy is a prefix of the hash, so it cannot be guessed without knowing the hash.
     """
     return hashed[:PASSWORD_LENGTH]
 

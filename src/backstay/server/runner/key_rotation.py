@@ -68,8 +68,8 @@ class KeyChange:
             if failure is None and self._is_noted():
                 then(sealing)
             elif failure is None:
-                # The first checkpoint after a failure rewrites the database file with the old key metadata, so run
-                # another one.
+                # The database file still has the old encryption key metadata, because the first checkpoint after a
+                # failure rewrites the file with that metadata. Run another checkpoint to store the current metadata.
                 self._checkpoint(then, defragments=False)
             else:
                 self._end()

@@ -63,7 +63,7 @@ _MOST_APPENDED = 100_000
 records have not yet been written to the database file.
 """
 _MIN_BYTES_TO_RETURN = 16 << 20
-"""The amount of freed memory at which it is returned to the operating system. Smaller amounts are kept because
+"""The minimum amount of freed memory worth returning to the operating system. Smaller amounts are kept because
 returning memory blocks allocations for several milliseconds.
 """
 _RECORDS_PER_STEP = 2_000
@@ -291,7 +291,8 @@ class StoreRunner:
         identity = Login(ROOT, self.engine.state.access.revision) if enabled else NOBODY
         try:
             self.handler.auto_compact(at, identity)
-        except Refused as refused:  # For example, a client has already compacted a newer revision.
+        except Refused as refused:
+            # Compaction is refused if, for example, a client has already compacted a newer revision.
             _log.info("skipped automatic compaction at revision %d: %s", at, refused)
 
     # --- checkpoints ---

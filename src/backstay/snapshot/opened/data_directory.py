@@ -260,10 +260,12 @@ def _apply(state: StoreState, log: Log, found: list[Finding], *, adopt_log: bool
 
 
 def counts_without_commit(state: StoreState, entry: LogEntry) -> bool:
-    """Check whether an entry above the commit index should be treated as committed.
+    """Check whether a WAL entry above the stored commit index should nevertheless be treated as committed. This applies
+    in two cases:
 
-    In a single-member cluster, every entry is committed, but etcd 3.6 and 3.7 often store a commit index one below the
-    last acknowledged entry. Membership changes that bootstrap the cluster are also treated as committed.
+    * The cluster has a single member, so every entry is committed. etcd 3.6 and 3.7 often store a commit index that is
+      one below the last acknowledged entry.
+    * The entry is one of the membership changes that bootstrap the cluster.
     """
     return state.cluster.is_single or (not state.cluster.is_founded and entry.kind is EntryType.CONF_CHANGE)
 

@@ -35,7 +35,9 @@ _SECTOR = 512
 _SAMPLES = 256
 _COPY_BYTES = 1 << 20
 _ENDS = (KeyboardInterrupt, SystemExit, GeneratorExit)
-"""Exceptions that cannot be caused by a file modification and are therefore not replaced by `SourceChanged`."""
+"""Exceptions that are propagated unchanged even if the file has been modified. A modification cannot cause them, so
+they are not converted to `SourceChanged`.
+"""
 
 
 class MappedFile:
@@ -132,8 +134,8 @@ class MappedFile:
     def close(self) -> None:
         """Unmap the file and release its lock.
 
-        This first calls `require_unchanged`, unless that check has already passed or an exception in `_ENDS` is being
-        handled.
+        First, `require_unchanged` checks that the file was not modified while it was being read. This is skipped if the
+        check has already passed, or if `KeyboardInterrupt`, `SystemExit` or `GeneratorExit` is being handled.
         """
         if not self._is_open:
             return

@@ -61,8 +61,10 @@ class _IndexReader:
 
 
 class _IndexTooLargeError(RuntimeError):
-    """Raised if an archive's index is too large. `compression.DAMAGE` covers this error, but `tarfile` and `zipfile` do
-    not catch it.
+    """Raised if the index of a tar or zip archive is too large.
+
+    This is a `RuntimeError` so that it passes through `tarfile` and `zipfile`, but is still handled like any other sign
+    of a corrupt file (see `compression.DAMAGE`).
     """
 
 

@@ -95,11 +95,11 @@ def convert_database(
     progress: Progress,
     digest: PendingDigest,
 ) -> RestoreResult:
-    """Convert `file`, which backs `store`, into the new database in place and move it to `path`. The plan must leave
-    the existing records unchanged.
+    """Create the new database by modifying `file` in place, and move it to `path`. The plan must leave the existing
+    records unchanged. `store` reads from `file`, so it cannot be used afterwards.
 
-    Like a bbolt transaction, this only appends pages and replaces the meta pages. `digest` therefore covers the old
-    pages, and only the new ones are compared here. `store` cannot be read afterwards.
+    Like a bbolt transaction, this only appends pages and replaces the meta pages. The old pages are therefore still
+    verified by `digest`, and only the newly written pages are read back and compared here.
     """
     others = {name: items for name, items in restored_buckets(store, plan, cluster) if name != schema.KEY}
     pages: list[bytes] = []

@@ -100,7 +100,9 @@ def appearing(disk: Disk, directory: Path) -> Iterator[Path]:
 
 @contextlib.contextmanager
 def _appearing_log(disk: Disk, directory: Path) -> Iterator[Path]:
-    """Yield a temporary WAL directory and rename it on success. If `directory` is the root of a volume, it is used directly."""
+    """Yield a temporary directory for the WAL, and rename it to `directory` on success. If `directory` is the root of a
+    volume, yield `directory` itself instead.
+    """
     if is_volume(directory):
         yield directory
         return

@@ -63,7 +63,9 @@ def describe_leases(groups: Sequence[LeaseGroup]) -> str:
 
 
 def describe_dropped(groups: Sequence[LeaseGroup], dropped_ttl: int) -> list[str]:
-    """Return a line that describes the leases with a TTL of at most `dropped_ttl`, or an empty list if `dropped_ttl` is 0."""
+    """Return a line that describes the leases that the restore drops, which are those with a TTL of at most
+    `dropped_ttl`. Returns an empty list if `dropped_ttl` is 0.
+    """
     dropped = [group for group in groups if group.ttl <= dropped_ttl]
     return [f"dropped as if expired: {describe_leases(dropped)}"] if dropped_ttl else []
 

@@ -48,7 +48,9 @@ class NewCluster:
 
     @property
     def id(self) -> ClusterId:
-        """The cluster ID, which is computed from the member IDs unless fencing preserves the old ID."""
+        """The ID of the restored cluster. It is computed from the member IDs, unless `fence` is set, in which case the
+        old cluster's ID is kept.
+        """
         return self.fence.cluster_id if self.fence is not None else membership.cluster_id(self.voters)
 
     @property

@@ -57,8 +57,8 @@ class Changes:
     clear_alarms: bool = False
     leases: LeaseTreatment = LeaseTreatment.KEEP
     dropped_ttl: int = 0
-    """The TTL threshold for dropping leases in `keep` mode: leases with this TTL or less are dropped. This requires a
-    revision bump, because their keys are deleted at one of the revisions that the bump skips.
+    """In `keep` mode, leases with this TTL or less are dropped anyway. Dropping them requires a revision bump, because
+    the deletion of their keys is recorded at one of the revisions that the bump skips.
     """
 
 
@@ -112,9 +112,11 @@ class RestorePlan:
     encrypted_with: tuple[str, ...] = ()
     """The names of the encryption keys with which `backstay serve` encrypted the values."""
     dropped_ttl: int = 0
-    """The TTL up to which leases are dropped. See `Changes.dropped_ttl`."""
+    """The TTL threshold for dropping leases: those with this TTL or less are dropped. See `Changes.dropped_ttl`."""
     last_version_gap: int = 0
-    """The revision of the latest record that follows a gap in its key's versions, or 0. The restore removes these gaps."""
+    """The latest revision at which a key's version number skips a value, or 0 if there is no such gap. The restore
+    removes these gaps.
+    """
 
 
 def make_plan(
@@ -131,8 +133,8 @@ def make_plan(
     """
     bump = _bump(facts, changes)
     assert bump > 1 or not changes.dropped_ttl
-    # Bump from the current revision. etcd's own tool bumps from the latest record even if the compact revision is
-    # higher (see docs/decisions/0002).
+    # Add the bump to the current revision. This differs from etcd's own tool, which adds it to the revision of the
+    # latest record even if the compact revision is higher (see docs/decisions/0002).
     after = Revision(facts.revision + bump + _deletions(facts, changes))
     if after > mvcc.MAX_REVISION - (ROOM_TO_WRITE if bump else 0):
         raise errors.Usage(
@@ -185,7 +187,9 @@ _WITH_LEASES = (LeaseTreatment.KEEP, LeaseTreatment.REFRESH)
 
 
 def _deletions(facts: SourceFacts, changes: Changes) -> int:
-    """Return the number of revisions needed to delete leased keys: 1 for `drop-keys` if any key has a lease, and 0 otherwise."""
+    """Return the number of revisions that the restore needs in order to delete leased keys. This is 1 if the lease
+    treatment is `drop-keys` and at least one key has a lease, and 0 otherwise.
+    """
     return 1 if changes.leases is LeaseTreatment.DROP_KEYS and facts.attached_lease_count else 0
 
 

@@ -54,7 +54,9 @@ def restored_buckets(
 
 
 def keeps_records(plan: RestorePlan) -> bool:
-    """Check whether the restore keeps every source record unchanged and appends only the `bump_record`."""
+    """Check whether the restore copies every record of the source unchanged. The only permitted addition is the final
+    record that bumps the revision.
+    """
     return plan.leases not in _WITHOUT_LEASES and not plan.dropped_ttl and not plan.last_version_gap
 
 
@@ -93,8 +95,10 @@ def _records(store: OpenedStore, plan: RestorePlan) -> Iterable[Item]:
 
 
 def _changed(items: Iterable[Item], plan: RestorePlan, kept: Container[int]) -> Iterator[Item]:
-    """Apply the lease policy to the records. For `drop`, detach them from their leases. Otherwise, yield them
-    unchanged, followed by a tombstone for each key whose lease is dropped.
+    """Yield the records, adjusted for the way the plan treats leases.
+
+    With `drop`, every key is kept but is detached from its lease. Otherwise, the records are unchanged, and tombstones
+    are appended to delete the keys whose leases are not in `kept`.
     """
     if plan.leases is LeaseTreatment.DROP:
         yield from map(_without_lease, items)
@@ -134,7 +138,8 @@ def _meta(store: OpenedStore, plan: RestorePlan, cluster: NewCluster) -> list[It
     meta = dict(store.bucket_items(schema.META))
     meta.pop(schema.STORAGE_VERSION, None)
     meta.pop(schema.SALVAGED, None)
-    # The new WAL contains one entry per member, all of which are already applied (see `wal.new_log`).
+    # The new WAL contains one entry per member (see `wal.new_log`). All of them count as already applied, so the
+    # consistent index is the number of members.
     meta[schema.CONSISTENT_INDEX] = schema.encode_u64(len(cluster.members))
     meta[schema.TERM] = schema.encode_u64(LOG_TERM)
     meta[schema.CONF_STATE] = membership.encode_conf_state(cluster.conf_state)

@@ -65,8 +65,8 @@ class SourceFacts:
     needed_bytes: int = 0
     """The minimum size of a database file with the same content."""
     state: tuple[tuple[int, ...], ...] = ()
-    """The file fingerprint (`OpenedStore.state`) of the examined source. These properties remain valid as long as the
-    fingerprint is unchanged.
+    """The identity, size and timestamps of the examined source's files (`OpenedStore.state`). The other fields remain
+    valid as long as these are unchanged.
     """
     encrypted_with: tuple[str, ...] = ()
     """The names of the encryption keys with which `backstay serve` encrypted the values."""
@@ -76,7 +76,7 @@ class SourceFacts:
     sha256: str = ""
     """The hex-encoded SHA-256 against which the source is verified, or an empty string if there is none."""
     last_version_gap: int = 0
-    """The revision of the latest record that follows a gap in its key's versions, or 0 if there is no gap."""
+    """The highest revision at which a key's version number skips a value, or 0 if no key has such a gap."""
 
 
 def open_source(

@@ -39,12 +39,15 @@ def restore(
     digest: PendingDigest | None = None,
     spare: DurableFile | None = None,
 ) -> RestoreResult:
-    """Execute `plan` by writing the directories in `targets`. They are published only if the `digest` check passes.
+    """Restore the data directories in `targets` according to `plan`. They are moved into place only if the source's
+    checksum (`digest`) is correct.
 
-    If `store` is backed by a temporary file on the target file system, pass that file as `spare` so that it can be
-    converted into the new database. When restoring several members, `parent` contains their directories and is
-    published as a whole. Raises `RestoreUnproven` if a file differs from what was written, and may also raise
-    `TargetExists`, `TargetFull`, `TargetUnwritable` or `InputOutput`.
+    If `store` is read from a temporary file on the target file system, pass that file as `spare` so that it can be
+    converted into the new database. When several members are restored, their directories are created inside `parent`,
+    which is moved into place as a whole.
+
+    Raises `RestoreUnproven` if a file differs from what was written. May also raise `TargetExists`, `TargetFull`,
+    `TargetUnwritable` or `InputOutput`.
     """
     members = [(cluster.member(target.name), target) for target in targets]
     refuse_occupied_targets(targets, parent)

@@ -36,8 +36,10 @@ _ALL_KEYS = KeyRange(b"", None)
 
 @dataclass(frozen=True, slots=True)
 class Proof:
-    """The result of matching a WAL to a backup. `state` holds the backup's data. The replay continues with the first
-    entry of `stretch` after `state.consistent_index`.
+    """The position at which a WAL was found to continue a backup.
+
+    `state` holds the backup's data, and `stretch` is a range of consecutive WAL entries. The replay starts with the
+    first of these entries after `state.consistent_index`.
     """
 
     state: Replay
@@ -45,7 +47,9 @@ class Proof:
     logged_after: int
     """The revision after which the WAL contains every write."""
     doubtful_leases: frozenset[int] = frozenset()
-    """Leases in the backup that may have been granted after its `consistent_index`."""
+    """The leases in the backup that may be newer than the WAL entry that the backup records as last applied
+    (`consistent_index`).
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,8 +67,10 @@ def unproven(log: MemberLog, why: str, next_step: str = "") -> BackstayError:
 
 
 def prove(backup: OpenedStore, log: MemberLog, progress: Progress) -> Proof:
-    """Verify that the WAL follows on from the backup, using rules 1 to 3 in the module docstring. Raises
-    `RollForwardUnproven` if it does not, or `FormatError` if the backup is corrupt.
+    """Verify that the WAL continues from the point at which the backup ends. This applies rules 1 to 3 in the module
+    docstring: there is no gap, the Raft terms match and the overlapping history matches.
+
+    Raises `RollForwardUnproven` if verification fails, or `FormatError` if the backup is corrupt.
     """
     if backup.item(schema.META, schema.SALVAGED) is not None:
         raise unproven(
@@ -83,14 +89,15 @@ def prove(backup: OpenedStore, log: MemberLog, progress: Progress) -> Proof:
     for applied in applied_indexes(state):
         found = _prove_at(backup, log, state, stretch, applied, progress)
         if isinstance(found, Proof):
-            # etcd 3.5.0 to 3.5.2 may not have applied the last entry. For the requests in `_REPEATABLE`, the revision
-            # does not show whether it did, but applying them again is safe.
+            # etcd 3.5.0 to 3.5.2 may not have applied the last entry. For some requests (`_REPEATABLE`), the revision
+            # does not show whether the entry was applied. These requests are safe to repeat, so apply them again.
             is_repeated = len(applied_indexes(state)) > 1 and isinstance(_body(stretch, index), _REPEATABLE)
             state.consistent_index = index - 1 if is_repeated else applied
             return found
         doubts.append(found)
         if not found.is_contradiction:
-            break  # The backup may already include this entry, which must not be applied twice.
+            # Stop here, because the backup may already include this WAL entry, and an entry must not be applied twice.
+            break
     raise unproven(log, doubts[0].why)
 
 
@@ -115,10 +122,11 @@ _REPEATABLE = (requests.LeaseGrant, requests.LeaseRevoke, requests.Alarm, reques
 
 
 def check_first_write(proof: Proof, log: MemberLog, start: int, value: bytes) -> None:
-    """Check a record from the first revision produced by the replay, which started after entry `start`.
+    """Check that etcd really accepted a put from the first revision that the WAL replay produced. The replay began
+    after WAL entry `start`.
 
-    If the put refers to a lease that may have been granted only later, etcd may have rejected it, so the roll-forward
-    fails.
+    The put may refer to a lease that had not been granted yet, in which case etcd would have rejected it. If that
+    cannot be ruled out, the roll-forward fails.
     """
     lease = mvcc.decode_key_value(value).lease
     earlier = (_body(proof.stretch, index) for index in range(start + 1, proof.state.consistent_index + 1))
@@ -159,8 +167,8 @@ def _why_not_reached(log: MemberLog, index: int) -> str:
 def _prove_at(
     backup: OpenedStore, log: MemberLog, state: Replay, stretch: Stretch, index: int, progress: Progress
 ) -> Proof | _Doubt:
-    """Check that the WAL and the backup agree where they overlap (rule 3), assuming that the backup includes the
-    entries up to `index`.
+    """Check that the WAL and the backup agree on the history that both contain (rule 3 in the module docstring). The
+    backup is assumed to include the WAL entries up to `index`.
     """
     progress.begin("comparing the backup with the WAL", stretch.size(range(stretch.first_index, index + 1)))
     is_restored = stretch.first_index == 1 and wal.follows_a_restore(stretch.founding_changes, log.stretches.snapshots)
@@ -186,11 +194,12 @@ def _prove_at(
 
 
 def _begins_with_recovery(log: MemberLog, stretch: Stretch, backup: OpenedStore, overlap: Overlap) -> bool:
-    """Check whether this is the WAL of a member that the backup's last recovery created, and whether it contains every
-    write since that recovery.
+    """Check whether the WAL contains every write since the last recovery recorded in the backup, and belongs to a
+    member that this recovery created.
 
-    The member IDs identify the cluster. The founding member's ID is random, and the ID of a member that joined later
-    depends on the time at which it joined, so no other cluster can list both IDs.
+    Member IDs show that the WAL and the backup are from the same cluster. The first member of a recovered cluster gets
+    a random ID, and the ID of each later member depends on when it joined. No other cluster can therefore list both
+    IDs.
     """
     recoveries = decode_recoveries(backup.item(schema.META, schema.RECOVERIES))
     owner = log.stretches.metadata
@@ -198,8 +207,8 @@ def _begins_with_recovery(log: MemberLog, stretch: Stretch, backup: OpenedStore,
         return False
     founder, member = recoveries[-1].member, hex_id(owner.node_id)
     if member == founder:
-        # The first entry only adds the founding member. An encrypted embedded server deletes that entry with the old
-        # segments when it first starts.
+        # Accept a WAL that starts at entry 2, because entry 1 only adds the cluster's first member. An embedded server
+        # with encryption enabled deletes that entry with the old segments when it first starts.
         return stretch.first_index <= 2
     begins_with_join = [snapshot.index for snapshot in log.stretches.snapshots[:2]] == [0, stretch.first_index - 1]
     return begins_with_join and {founder, member} <= {hex_id(listed.id) for listed in members_of(backup)}
@@ -257,7 +266,9 @@ def _difference(backup: OpenedStore, state: StoreState, replayed: Replay, index:
 
 
 def _rules(state: StoreState) -> tuple[object, ...]:
-    """Return the leases, alarms and auth settings. Together with the keys, they determine whether a request is rejected."""
+    """Return the leases, alarms and auth settings. Together with the stored keys, these determine whether etcd accepts
+    or rejects a request.
+    """
     access = state.access
     return set(state.leases.granted), state.alarms, access.enabled, set(access.users), set(access.roles)
 

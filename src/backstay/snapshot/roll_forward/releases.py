@@ -42,7 +42,8 @@ def depends_on_release(state: StoreState, request: Request) -> bool:
         return is_old and body.action == AlarmAction.ACTIVATE and any(alarm.kind != body.kind for alarm in state.alarms)
     login = Login(request.username, request.auth_revision)
     if _refusal(state, login, body) is None:
-        # Older releases also require an up-to-date token when an administrator revokes a lease that has keys attached.
+        # Older etcd releases have an additional check: to revoke a lease that has keys attached, even an administrator
+        # needs an up-to-date auth token.
         is_outdated = state.access.enabled and request.auth_revision < state.access.revision
         return is_outdated and isinstance(body, requests.LeaseRevoke) and bool(state.leases.keys(LeaseId(body.id)))
     checked = _as_checked_by_old_releases(body) if isinstance(body, requests.Txn) else body

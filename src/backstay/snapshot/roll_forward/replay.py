@@ -38,7 +38,8 @@ class Replay(StoreState):
     """The state of `database` while the WAL entries in `stretch` are replayed. It does not keep history, so it cannot
     serve read requests.
 
-    The index contains the database's records and only the later records that create or delete a key.
+    The index contains all records from the database. Replayed records are added to it only if they create or delete a
+    key.
     """
 
     def __init__(self, database: Database, stretch: Stretch) -> None:
@@ -46,19 +47,22 @@ class Replay(StoreState):
         load_into(self)
         self.added_records = 0
         self.unusable = ""
-        """The reason the entry after `consistent_index` cannot be applied, or an empty string if no such entry has been
-        encountered.
+        """The reason why the replay cannot apply the next WAL entry, which is the one after `consistent_index`. Empty
+        if all entries so far could be applied.
         """
         self._stretch = stretch
         self._newest: dict[bytes, bytes] = {}
-        """The packed metadata (`_NEWEST`) of each live key that has been written during the replay."""
+        """The latest metadata of each key that the replay has written and that still exists, packed in the `_NEWEST` format."""
         self._kept_values: dict[bytes, bytes] = {}
-        """The values retained by puts with `ignore_value`, which do not appear in the WAL entry itself."""
+        """The existing values of keys that were put with `ignore_value`. Such a put keeps the old value, so its WAL
+        entry does not contain one.
+        """
         self._place, self._data = 0, b""
         """The WAL offset and data of the entry being applied."""
         self._assumed_compaction = self.compact_revision if self.compact_revision == self.revision else None
-        """The compact revision if it may not reflect a real compaction, and None otherwise. A repository marks a backup
-        as compacted when it drops the backup's history, but the cluster may still have had that history.
+        """The compact revision, if the cluster may never have compacted at that revision; otherwise None. When a
+        repository drops a backup's revision history, it marks the backup as compacted, even though the cluster may
+        still have had that history.
         """
 
     def elements(self, last_index: int, commit: int, progress: Progress) -> Iterator[Element]:
@@ -142,7 +146,9 @@ class Replay(StoreState):
         return KeyValue(key, create, mod, version, value, lease)
 
     def read_all(self, keys: Iterable[bytes], at: Revision | None = None) -> list[KeyValue]:
-        """Return an empty list, because only Range responses use this method and the replay discards them."""
+        """Return an empty list without reading anything. The values are only needed for Range responses, which are
+        discarded during a replay.
+        """
         return []
 
     def append(self, records: list[Record]) -> None:

@@ -42,7 +42,7 @@ class RollForward:
     is_complete: bool
     """Whether the result contains every write that the member had."""
     why: str
-    """The reason later writes may be missing, or an empty string if `is_complete` is true."""
+    """The reason why the result may be missing the member's later writes, or an empty string if `is_complete` is true."""
     left_out: int
     """The number of WAL entries after `last_index` that are known to have existed."""
     notes: tuple[str, ...]

@@ -1,9 +1,12 @@
-"""Verify and replay a WAL on top of a backup, cross-check the result, and write it as a snapshot during the replay.
+"""Roll a backup forward by verifying a WAL and replaying it on top of the backup. The result is cross-checked, and is
+written as a snapshot while the replay runs.
 
-The three public functions share most of their arguments. `backup` is an open snapshot file. With `adopt_log`,
-uncommitted entries are applied too, as when opening a data directory. `archive` contains the change archive's records
-from after the backup, in order. Each function may raise `RollForwardUnproven`, `SourceChanged` or, if the backup is
-corrupt, `FormatError`.
+The three public functions share most of their arguments:
+* `backup`: an open snapshot file
+* `adopt_log`: whether to apply uncommitted WAL entries too, as when opening a data directory
+* `archive`: the change archive's records from after the backup, in order
+
+Each function may raise `RollForwardUnproven`, `SourceChanged` or, if the backup is corrupt, `FormatError`.
 """
 
 from collections import deque
@@ -80,8 +83,8 @@ def open_rolled(
     skip_hash_check: bool = False,
     progress: Progress | None = None,
 ) -> tuple[OpenedStore, RollForward]:
-    """Roll the backup forward into an anonymous file in `directory`, and return the opened snapshot and a report. The
-    file exists until the caller closes it.
+    """Apply the later changes to the backup and write the result to an anonymous file in `directory`. Return the opened
+    snapshot and a report. The file exists until the caller closes it.
     """
     roll = _Roll(backup, log, adopt_log, archive, progress or SilentProgress(), skip_hash_check=skip_hash_check)
     with translated(directory), NamelessFile(directory) as nameless:
@@ -91,8 +94,8 @@ def open_rolled(
 
 
 class _Roll:
-    """A single roll-forward attempt. The constructor verifies that the WAL follows on from the backup, and
-    `new_elements` cross-checks the replayed records.
+    """One attempt to roll a backup forward by replaying a member's WAL on top of it. The constructor verifies that the
+    WAL continues from the backup, and `new_elements` cross-checks the replayed records.
     """
 
     def __init__(
@@ -119,8 +122,8 @@ class _Roll:
         self._is_adopted = adopt_log and not self._stretch.damage
         self._archive = archive
         self._ahead = ""
-        """A message that names the cross-checked source with newer records than the WAL, or an empty string if there is
-        no such source.
+        """A message stating that one of the sources used for cross-checking has newer records than the WAL. Empty if
+        none of them does.
         """
 
     def new_elements(self) -> Iterator[Element]:

@@ -35,8 +35,8 @@ class Disagreement(Exception):
 
 
 class Witness:
-    """An independent source of intact records. `checked` compares the replayed elements with them and raises
-    `Disagreement` on a mismatch.
+    """An independent source of intact records against which a WAL replay is cross-checked. The `checked` method
+    compares the replayed records with this source and raises `Disagreement` on a mismatch.
     """
 
     def __init__(self, name: str, elements: Iterable[_Stored], compact_revision: int) -> None:
@@ -57,8 +57,8 @@ class Witness:
         return self._next is _END
 
     def checked(self, elements: Iterable[Element]) -> Iterator[Element]:
-        """Yield `elements`, comparing each with this source's records. The elements must follow on from those passed in
-        earlier calls.
+        """Yield `elements` unchanged, checking each one against this source's record for the same revision. The
+        comparison resumes where the previous call stopped, so successive calls must pass the elements in order.
         """
         own = self._elements
         for element in elements:
@@ -72,8 +72,8 @@ class Witness:
             yield element
 
     def finish(self, revision: int, index: int) -> int:
-        """Complete the comparison after the replay has reached `revision` at WAL entry `index`. Return this source's
-        latest revision if it is newer, and 0 otherwise.
+        """Finish the cross-check once the replay has reached `revision` at WAL entry `index`. If this source has
+        records beyond `revision`, return its latest revision. Otherwise, return 0.
         """
         while self._next[0] < mvcc.encode_revision(mvcc.RevisionKey(revision + 1, 0)):
             self._skip_missing()
@@ -88,7 +88,9 @@ class Witness:
         self._next = next(self._elements, _END)
 
     def _may_be_compacted(self, element: _Stored) -> bool:
-        """Check whether the backup's compaction explains why a record is missing from the result."""
+        """Check whether a record is old enough to have been removed by the backup's last compaction. That would explain
+        why it is missing from the rolled-forward data.
+        """
         return int.from_bytes(element[0][:8]) <= self._compact_revision
 
     def _is_valid(self, element: _Stored) -> bool:
@@ -104,7 +106,7 @@ class Witness:
 
 
 class DatabaseRemains:
-    """The readable parts of a member's database. `consistent_index` is 0 if it cannot be read."""
+    """The parts of a member's database that can still be read. `consistent_index` is 0 if that value is unreadable."""
 
     def __init__(self, database: Database) -> None:
         self.roots = find_roots(database)
@@ -124,8 +126,8 @@ class DatabaseRemains:
 
 
 class DatabaseWitness(Witness):
-    """A cross-check against a database that may be corrupt. For the revisions in `logged`, the records from the WAL are
-    authoritative.
+    """A cross-check against the member's database, which may be corrupt. For the range of revisions in `logged`, the
+    records from the WAL are trusted over the database.
     """
 
     def __init__(self, remains: DatabaseRemains, compact_revision: int, logged: range) -> None:
@@ -134,11 +136,12 @@ class DatabaseWitness(Witness):
         self._is_compacted = remains.roots.keeps_its_pages and remains.finished_compaction >= compact_revision
 
     def finish(self, revision: int, index: int) -> int:
-        """Complete the comparison and also check the revision numbers, because after a restore with a bump the two
-        sources may have no revision in common.
+        """Finish comparing the member's database with the backup, and also check that their revision numbers are
+        consistent. Comparing records is not enough: after a restore that bumped the revision, the two may have no
+        revision in common.
 
-        Each WAL entry adds at most one revision. The database may not yet reflect its last entry (see
-        `overlap.applied_indexes`).
+        The check relies on each WAL entry adding at most one revision. It allows for a database that does not yet
+        reflect its last entry (see `overlap.applied_indexes`).
         """
         newest, own = super().finish(revision, index), self._remains.revision
         ahead = self._remains.consistent_index - index
@@ -170,8 +173,9 @@ class DatabaseWitness(Witness):
             return False
         if mvcc.decode_revision(key).main in self._logged:
             return True
-        # Corruption typically repeats a single byte or overwrites part of a value with noise. A value from a different
-        # history would instead contain different text, or be a completely different binary value.
+        # Distinguish corruption from a value that belongs to a different revision history. Corruption typically repeats
+        # a single byte or overwrites part of a value with noise. A value from another history would instead contain
+        # different text, or be a completely different binary value.
         changed = [byte for byte, right in zip(found, expected, strict=True) if byte != right]
         return not _TEXT.issuperset(changed) and (
             len(set(changed)) == 1 or len(changed) < _NEARLY_ALL * len(ours.value)

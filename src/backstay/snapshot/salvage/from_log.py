@@ -64,7 +64,7 @@ def _apply_tail(salvage: Salvage, log: LogRemains) -> None:
         def is_lost(main: int) -> bool:
             return holds(suspect, main)
 
-        # Unreachable pages may contain records from WAL entries after `applied`.
+        # Pages that the B+ tree no longer leads to may contain records that are newer than the last applied WAL entry.
         newest = applied if applied is not None and pages.reaches_the_end else log.last_index
         found = recover_records(log, newest, lambda: pages, is_lost, compact, named)
         salvage.recovered, salvage.explained = tuple(found.items), found.explained
@@ -72,7 +72,8 @@ def _apply_tail(salvage: Salvage, log: LogRemains) -> None:
         if found.estimated:
             salvage.notes += (f"WAL records with an estimated revision: {found.estimated}",)
         if not reaches_the_end and found.last is not None and found.last.main == known.last:
-            # The WAL also contains the records that follow the last readable database page.
+            # The end of the database is lost, but the WAL also contains the writes after the last readable page, so
+            # replay them from there.
             start, revision = found.last.index + 1, Revision(found.last.main)
             salvage.log_has_the_end = found.last.index == applied and found.last.main in found.explained
         elif not reaches_the_end:

@@ -35,9 +35,13 @@ class Recovered(NamedTuple):
     items: list[Item]
     last: Anchor | None
     explained: frozenset[int] = frozenset()
-    """The lost revisions whose writes were identified, including those whose records have since been compacted."""
+    """The lost revisions for which the corresponding write was found in the WAL. This includes revisions whose records
+    have since been compacted.
+    """
     estimated: int = 0
-    """The number of records whose revision is only an estimate because it is unknown which earlier write failed."""
+    """The number of records whose revision could only be estimated. A failed write does not create a revision, and it
+    is unknown which of the earlier writes failed.
+    """
     incomplete: frozenset[int] = frozenset()
     """The revisions for which the WAL could supply only some of the lost records."""
 
@@ -82,7 +86,8 @@ def recover_records(
 
 
 def _find_anchors(log: LogRemains, applied: int, items: Iterable[Item]) -> dict[Anchor, int]:
-    """Find the anchors, which are the writes that appear both in the WAL and on a page.
+    """Find the writes that appear both in the WAL and on a database page. These writes are called anchors, because each
+    one ties a WAL index to a revision.
 
     A WAL entry matches a record if their keys and values are equal. If several entries match, the latest possible one
     becomes the anchor. The result maps each anchor to the index of the previous matching entry, or to 0 if there is
@@ -98,7 +103,8 @@ def _find_anchors(log: LogRemains, applied: int, items: Iterable[Item]) -> dict[
     newest: deque[tuple[int, int]] = deque(maxlen=len(indexes_by_content) + 1)
     certain = (item for item in items if item.origin is not Origin.DOUBTFUL)
     for main, records in groupby(certain, lambda item: mvcc.decode_revision(item.key).main):
-        item = max(records, key=lambda record: len(record.value))  # The longest value is the most likely to be unique.
+        # Match the revision to a WAL entry by its longest value, which is the most likely to be unique.
+        item = max(records, key=lambda record: len(record.value))
         value = mvcc.decode_key_value(item.value).value if item.create else None
         newest.append((main, hash((item.user_key, value))))
     anchors: dict[Anchor, int] = {}
@@ -107,7 +113,8 @@ def _find_anchors(log: LogRemains, applied: int, items: Iterable[Item]) -> dict[
         indexes = indexes_by_content.get(content)
         if not indexes:
             continue
-        # Each revision between this match and the next one requires at least one WAL entry.
+        # Every revision needs at least one WAL entry. This revision's entry must therefore precede the next matched
+        # entry by at least the difference between their revisions.
         latest = later.index - (later.main - main) if later is not None else applied
         position = bisect_left(indexes, latest + 1)
         if position:
@@ -119,10 +126,12 @@ def _find_anchors(log: LogRemains, applied: int, items: Iterable[Item]) -> dict[
 def _writes_between(
     logged: LoggedWrites, before: Anchor, after: Anchor, known_keys: Mapping[int, bytes]
 ) -> tuple[dict[int, Write], bool]:
-    """Assign revisions to the WAL writes between two anchors, and return the mapping and whether it is exact.
+    """Work out which revision each WAL write between `before` and `after` produced. Both are anchors: entries whose
+    revisions are already known. Return the mapping and whether it is exact.
 
-    The mapping is exact if the number of successful writes equals the number of revisions. Otherwise, revisions are
-    counted inwards from each anchor up to the first write that may have failed.
+    The mapping is exact if there are as many successful writes as revisions between the anchors. Otherwise, revisions
+    are counted forwards from `before` and backwards from `after`. Each count stops at the first write that may have
+    failed.
     """
     writes = list(logged.between(before.index + 1, after.index - 1))
     needed = after.main - before.main - 1 if before.main >= 0 else -1
@@ -170,15 +179,17 @@ def _without_failed(logged: LoggedWrites, writes: Sequence[Write]) -> list[Write
             if change.value is None:
                 newest[change.key] = 0, True
             elif change.key in wanted:
-                # If this write's revision is unknown, use a lower bound: it must be higher than the revision that the
-                # write expected.
+                # If this write's revision is unknown, use a lower bound: one more than the revision that the write
+                # expected the key to have.
                 main = mains.get(write.index)
                 newest[change.key] = (main, True) if main else (write.expected.get(change.key, 0) + 1, False)
     return successful
 
 
 def _without_contradicted(logged: LoggedWrites, writes: Sequence[Write], before: Anchor) -> list[Write]:
-    """Filter out writes that must have failed, because the next write to the same key still expected an earlier revision."""
+    """Filter out the writes that must have failed. A write cannot have succeeded if the next write to the same key was
+    still conditional on an earlier revision of that key.
+    """
     unconfirmed = {change.key: write for write in writes for change in write.changes}
     contradicted: set[int] = set()
     for write in logged.between(writes[0].index + 1, logged.anchors[-1].index):
@@ -193,8 +204,10 @@ def _without_contradicted(logged: LoggedWrites, writes: Sequence[Write], before:
 
 
 def _is_false(newest: tuple[int, bool] | None, expected: int) -> bool:
-    """Check whether a key is known not to have had the revision `expected`. `newest` is None if the WAL contains no
-    earlier write to the key.
+    """Check whether a key certainly did not have the revision `expected`.
+
+    `newest` describes the previous write to the key: its revision, and whether that number is exact or a lower bound.
+    It is None if the WAL contains no earlier write to the key.
     """
     if newest is None:
         return expected == 1  # Revision 1 is the empty database, so no key can have it.
@@ -211,10 +224,10 @@ def _is_false(newest: tuple[int, bool] | None, expected: int) -> bool:
 
 
 def compacted_changes(logged: LoggedWrites, writes: Mapping[int, Write], compact: int) -> set[tuple[int, bytes]]:
-    """Return (revision, key) for each change whose record was removed by the compaction at `compact`. `writes` is keyed
-    by revision.
+    """Find the changes whose records were removed by compaction, and return them as (revision, key) pairs. `compact` is
+    the compact revision, and `writes` is keyed by revision.
 
-    Up to that revision, compaction keeps only the latest record of each key and removes tombstones.
+    Up to the compact revision, etcd keeps only the latest record of each key and removes tombstones.
     """
     old = {main: write for main, write in writes.items() if main <= compact}
     if not old:
@@ -228,7 +241,8 @@ def compacted_changes(logged: LoggedWrites, writes: Mapping[int, Write], compact
     for write in logged.between(min(mains), last):
         for change in write.changes:
             _, main = newest.get(change.key, (0, 0))
-            # Skip a write that expected an outdated revision, because its comparison failed.
+            # Skip a conditional write that expected an older revision of the key. Its comparison failed, so etcd did
+            # not apply it.
             if change.key in newest and write.expected.get(change.key, main) >= main:
                 newest[change.key] = write.index, 0 if change.value is None else mains.get(write.index, main)
         if write.ended_lease:
@@ -248,12 +262,12 @@ def make_records(
     from_log: Mapping[tuple[int, bytes], tuple[int, int]],
     compacted: Container[tuple[int, bytes]],
 ) -> tuple[list[Item], set[int]]:
-    """Build the missing records for `writes`, which is keyed by revision. Return the records and the revisions that
-    were assigned incorrectly.
+    """Rebuild lost database records from the WAL writes in `writes`, which is keyed by revision. Return the records,
+    and the revisions that turned out to be assigned to the wrong write.
 
-    `items` are the records on readable pages. A key's create revision and version are derived from its previous or next
-    record, falling back to `from_log` (see `versions_in_log`). If they contradict the write's revision, that revision
-    must be wrong.
+    Each record needs its key's create revision and version. These are derived from the key's previous or next record in
+    `items`, the records on readable pages. If that is not possible, they are taken from `from_log` (see
+    `versions_in_log`). If these values contradict the revision assigned to a write, the assignment must be wrong.
     """
     keys = {change.key for write in writes.values() for change in write.changes}
     histories: dict[bytes, list[Record]] = {key: [] for key in keys}
@@ -292,10 +306,11 @@ def make_records(
 def _lacking_changes(
     main: int, write: Write, existing: Mapping[bytes, int], histories: Mapping[bytes, Sequence[Record]]
 ) -> dict[int, Change] | None:
-    """Return the changes in `write` whose records are missing, keyed by their sub-revision within revision `main`.
+    """Return the changes in a WAL write that have no record in the database, keyed by sub-revision. `main` is the
+    write's revision.
 
-    `existing` maps each key that was found to its sub-revision. Return None if those records are inconsistent with the
-    write.
+    `existing` describes the records that were found at this revision, and maps each key to its sub-revision. Return
+    None if those records are inconsistent with the write.
     """
 
     def has_record(change: Change) -> bool:
@@ -321,11 +336,11 @@ def _lacking_changes(
 
 
 def versions_in_log(logged: LoggedWrites, writes: Mapping[int, Write]) -> dict[tuple[int, bytes], tuple[int, int]]:
-    """Map (WAL index, key) to the key's (create revision, version) after that WAL entry.
+    """Work out the create revision and version that each key had after each WAL entry. The result is keyed by (WAL
+    index, key) and covers only the keys modified by `writes`.
 
-    The result covers only the keys modified by `writes`. If the WAL does not include a key's creation, the first write
-    to the key shows only which revision it replaced. That revision is then used as the create revision, although the
-    key may be older.
+    If a key was created before the WAL starts, its create revision is unknown. The first write to the key shows only
+    which revision it replaced. That revision is then used as the create revision, although the key may be older.
     """
     keys = {change.key for write in writes.values() for change in write.changes}
     mains = {write.index: main for main, write in writes.items()}

@@ -20,11 +20,11 @@ class Change(NamedTuple):
 
 
 class Write(NamedTuple):
-    """A WAL entry that may have created a revision. `changes` is empty if the entry does not identify its keys, as with
-    a lease revocation.
+    """A WAL entry that may have created a revision.
 
-    `expected` maps each key to the mod revision that the entry's comparisons require. If `is_sure` is true, the entry
-    definitely created a revision provided that its comparisons succeeded.
+    * `changes`: the changes to keys. Empty if the entry does not list its keys, as with a lease revocation.
+    * `expected`: for each key that the transaction compares, the mod revision that it requires.
+    * `is_sure`: whether the entry is certain to have created a revision if its comparisons succeeded.
     """
 
     index: int  # type: ignore[assignment]  # hides tuple.index(), which is not used

@@ -23,11 +23,13 @@ from backstay.text.values import Revision
 
 @dataclass(frozen=True, slots=True)
 class Missing:
-    """The records lost from revision `first` to `last`, or from `first` onwards if `last` is 0.
+    """A range of revisions in which records were lost. It runs from `first` to `last`, and is open-ended if `last` is
+    0.
 
-    `key` is empty if it is unknown. `superseded` means that a later version of the key exists, so only its history is
-    affected. `found` is the number of records in this range that were recovered from other pages, although there may
-    originally have been more.
+    * `key` is the affected key, or empty if it is unknown.
+    * `superseded` means that a later version of the key exists, so only its history is affected.
+    * `found` is the number of records in this range that were recovered from other pages. The range may originally have
+      contained more.
     """
 
     first: int
@@ -66,11 +68,13 @@ def count(
     named: Mapping[int, bytes] | None = None,
     explained: Container[int] = (),
 ) -> Tally:
-    """Count `items`, which must be in revision order, and list the records that are missing between and after them.
+    """Count the salvaged records in `items` and list the records that are missing between and after them. `items` must
+    be in revision order.
 
-    `damaged` contains the corrupt records, some of which also have an intact version in `items`. It is populated as
-    `items` is consumed. `named` maps lost revisions to keys known from the WAL, and `explained` contains the revisions
-    whose writes are known.
+    * `damaged` contains the corrupt records and is filled in while `items` is read. Some of these records also have an
+      intact version in `items`.
+    * `named` maps lost revisions to their keys, where the WAL shows the key.
+    * `explained` contains the revisions whose writes are known.
     """
     tally, gaps, damaged = Tally(), _Gaps(max(compact, 1)), damaged if damaged is not None else {}
     old = _OldHoles(holes, compact)
@@ -105,8 +109,8 @@ def count(
         tally.last = revision.main
     lost = [damage for key, damage in damaged.items() if key not in intact]
     gaps.reach(max(end, *(damage.revision + 1 for damage in lost), 0))
-    # A lost page that started in the middle of a transaction may have held only the rest of that transaction, which
-    # leaves no gap in the revisions.
+    # A lost page does not always leave a gap in the revisions. If it started in the middle of a transaction, it may
+    # have contained only the rest of that transaction, so count that revision as missing too.
     for main in map(_main, unseen):
         gaps.add(main)
     known |= {damage.revision: damage.user_key for damage in lost if damage.user_key}
@@ -116,8 +120,8 @@ def count(
     tally.missing += old.missing(explained)
     unnamed = {damage.revision for damage in lost if damage.revision <= compact and damage.revision not in known}
     tally.missing += [Missing(main, main) for main in unnamed if main not in explained]
-    # A loss after the last record leaves no gap. The branch page gives the first revision of the lost page, but not the
-    # last.
+    # Records that were lost after the last readable record do not show up as a gap, so add them separately. The branch
+    # page shows the revision at which the lost page starts, but not the revision at which it ends.
     if end > max(tally.last, compact) and end not in known:
         tally.missing.append(Missing(end, 0))
     tally.missing.sort(key=lambda missing: (missing.first, missing.key))
@@ -127,7 +131,8 @@ def count(
 class _OldHoles:
     """The unreadable parts of the B+tree at or below the compact revision.
 
-    Compaction also leaves revision gaps in this range, so lost pages can be detected only from the branch pages.
+    In this range, a missing revision does not imply a lost page, because compaction also removes revisions. Lost pages
+    can therefore be detected only from the branch pages that point to them.
     """
 
     def __init__(self, holes: Iterable[Hole], compact: int) -> None:
@@ -144,7 +149,9 @@ class _OldHoles:
             self._found[position] += 1
 
     def missing(self, explained: Container[int]) -> Iterator[Missing]:
-        """Yield the lost revision range for each gap in the tree, unless the writes of all its revisions are known."""
+        """Yield the range of revisions that was lost in each gap in the B+ tree. A gap is skipped if the writes of all
+        of its revisions are known.
+        """
         for hole, found in zip(self._holes, self._found, strict=True):
             first, last = revisions_of(hole, self._compact)
             if not all(main in explained for main in range(first, last + 1)):
@@ -168,8 +175,8 @@ def holds(ranges: Sequence[tuple[int, int]], main: int) -> bool:
 
 
 def _main(bound: bytes | None) -> int:
-    """Return the revision of a key range bound, or 0 if there is no bound. A bound immediately after a record maps to
-    the next revision.
+    """Convert one end of a range of database keys to a revision number. Return 0 if the range is open at that end. If
+    the bound lies immediately after a record, return the next revision.
     """
     if bound is None or len(bound) < mvcc.KEY_SIZE:
         return 0
@@ -199,7 +206,7 @@ class _Gaps:
             self._gaps.append((self._main + 1, main - 1))
 
     def add(self, main: int) -> None:
-        """Mark revision `main` as incomplete if it is not newer than the last record."""
+        """Mark revision `main` as incomplete. Revisions after the last processed record are ignored."""
         if self._floor < main <= self._main and not self.has(main):
             insort(self._gaps, (main, main))
 

@@ -86,8 +86,8 @@ class PageRecords:
         self._database, self._compact, self._progress = database, compact, progress
         self._leaves, self._places = array("Q"), list[int]()
         self._kept: dict[int, Found] = {}
-        """Inline buckets and corrupt leaves, which are cached because `leaf_at` cannot reread them. The keys are
-        indexes into `_leaves`.
+        """A cache of the inline buckets and corrupt leaf pages, which `leaf_at` cannot read again. It is keyed by their
+        index in `_leaves`.
         """
         self._in_tree = bytearray(pages_in_file(database) + 1)
         last = b""
@@ -144,7 +144,9 @@ class PageRecords:
         return any(item.key == key for item in self._intact(leaf, Origin.TREE))
 
     def _parts(self) -> Iterator[range | Hole]:
-        """Yield the unreadable parts of the tree, interleaved with the ranges of `_leaves` indexes between them."""
+        """Yield the readable and unreadable parts of the tree in order. A readable part is a range of indexes into
+        `_leaves`, and an unreadable part is a `Hole`.
+        """
         if not self._leads_everywhere:
             yield _EVERYTHING
             return
@@ -208,8 +210,8 @@ class PageRecords:
 
     @cached_property
     def _strays(self) -> list[_Stray]:
-        """The readable leaves outside the B+tree that may contain records for its unreadable parts, sorted by their
-        first record.
+        """The readable leaf pages that are not linked from the B+tree, but may contain records from the tree's
+        unreadable parts. They are sorted by their first record.
         """
         strays = []
         holes = self.holes if self._leads_everywhere else [_EVERYTHING]
@@ -235,7 +237,9 @@ class PageRecords:
         return in_order(found, self._database.page_size, b"", None, is_revision)
 
     def _in_hole(self, hole: Hole) -> Iterator[Item]:
-        """Merge the records that pages outside the B+tree contain for the unreadable range `hole`."""
+        """Recover the records of the unreadable key range `hole` from pages that are no longer linked into the B+tree.
+        The records of all such pages are merged in key order.
+        """
         waiting = [candidate for candidate in reversed(self._strays) if _meet(candidate.first, candidate.last, hole)]
         # A heap with one item per page: (next record's key, page, next record, remaining records).
         heads: list[tuple[bytes, _Stray, Item, Iterator[Item]]] = []
@@ -251,7 +255,8 @@ class PageRecords:
                 holders.append(heapq.heappop(heads))
             if hole.lower <= least and (hole.upper is None or least < hole.upper):
                 origin = self._origin(least, [stray for _, stray, _, _ in holders])
-                # If another page contains earlier and later records but not this one, the record has been compacted.
+                # Another page may contain records from both before and after this one, but not this record itself. That
+                # shows that the record was removed by a compaction.
                 is_gone = origin is Origin.DOUBTFUL and any(stray in begun for _, stray, _, _ in heads)
                 if not is_gone or least in self.damaged:
                     yield holders[0][2]._replace(origin=origin)
@@ -260,7 +265,9 @@ class PageRecords:
                 self._push(heads, stray, rest)
 
     def _origin(self, key: bytes, holders: list[_Stray]) -> Origin:
-        """Determine the origin of a record that was found on the pages in `holders`."""
+        """Classify a salvaged record by where it was found: in the B+tree or only outside it. `holders` are the pages
+        that contain the record.
+        """
         if any(self._in_tree[stray.number] for stray in holders):
             return Origin.TREE
         return Origin.DOUBTFUL if mvcc.decode_revision(key).main <= self._compact else Origin.STRAY

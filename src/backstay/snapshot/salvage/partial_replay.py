@@ -32,11 +32,13 @@ Buckets = Mapping[bytes, Mapping[bytes, bytes]]
 
 @dataclass(slots=True)
 class Replayed:
-    """The state after replaying the WAL. `lost` maps revisions to keys for records that are known only from transaction
-    comparisons.
+    """The result of replaying the WAL.
 
-    If `is_estimated` is true, revisions are approximate, so a comparison may expect a revision that `state` has not yet
-    reached.
+    `lost` maps the revision of each missing record to its key. These records are known only because a transaction in
+    the WAL compares against them.
+
+    If `is_estimated` is true, the revision numbers are approximate. A transaction may then compare against a revision
+    that the replay has not reached yet.
     """
 
     state: StoreState
@@ -67,10 +69,11 @@ def replay_tail(
     *,
     is_estimated: bool = False,
 ) -> Replayed:
-    """Replay the WAL from index `start` on top of the recovered data. That data consists of the records in `found` and
-    the other `buckets`, and is at `revision`.
+    """Replay the WAL on top of the data salvaged from a corrupt database, starting at entry `start`.
 
-    Each missing entry is counted as one revision, because almost all entries are writes.
+    The salvaged data is at `revision`. `found` contains its key-value records, and `buckets` contains its other
+    buckets. If entries are missing from the WAL, each is assumed to have added one revision, because almost all entries
+    are writes.
     """
     interest = Interest(logged_requests(log.entries(start)))
     newest: dict[bytes, Item] = {}
@@ -130,7 +133,7 @@ def _apply(replayed: Replayed, entry: LogEntry, *, is_lenient: bool = False) -> 
 def _without_lost(replayed: Replayed, body: requests.Txn) -> requests.Txn:
     """Return the transaction without the comparisons that refer to lost records."""
     state, kept = replayed.state, []
-    # An estimated revision is too low by at most one for each applied entry.
+    # If the revision is only an estimate, the real revision may be higher by up to one for each applied entry.
     reach = state.revision + (replayed.entry_count if replayed.is_estimated else 0)
     changed = {part.key for operation in body.success if (part := operation.put or operation.delete_range) is not None}
     for comparison in body.compare:

@@ -22,10 +22,12 @@ from backstay.formats.bbolt.damaged_file import NO_ROOT, Found, Hole, branch_at,
 
 @dataclass(frozen=True, slots=True)
 class Roots:
-    """The headers of the buckets that were found. `is_newest` is false if a later transaction may have been lost.
+    """The bucket headers found in a corrupt database. `is_newest` is false if they may not be from the last
+    transaction.
 
-    bbolt preserves all pages of the two transactions referenced by its meta pages. If the headers come from an older
-    tree, `keeps_its_pages` is false, because some of that tree's pages may have been reused.
+    `keeps_its_pages` indicates whether the pages that the headers refer to are safe from reuse. bbolt guarantees this
+    only for the two transactions that its meta pages reference, so the field is false if the headers come from an older
+    tree.
     """
 
     headers: Mapping[bytes, bytes] = field(default_factory=dict)
@@ -88,8 +90,8 @@ def _older_copy(database: Database) -> Roots:
 
 
 def _age(database: Database, headers: Mapping[bytes, bytes]) -> tuple[int, bytes]:
-    """Return a sort key for a bucket list, consisting of its consistent index and finished compaction revision. Newer
-    lists sort higher.
+    """Return a sort key that orders versions of the database's bucket list from oldest to newest. The key consists of
+    the consistent index and the revision of the last finished compaction.
     """
     items, _ = read_bucket(database, headers.get(schema.META, b""))
     try:

@@ -33,7 +33,7 @@ class Salvage:
     found_by: str
     log_is_whole: bool = False
     log_has_the_end: bool = False
-    """Whether the WAL confirms that the latest transaction on a readable page was the database's last transaction."""
+    """Whether the WAL confirms that the database had no transactions after the latest one found on its readable pages."""
     log_entries: int = 0
     corrected: int = 0
     missing_entries: tuple[MissingEntry, ...] = ()

@@ -50,10 +50,10 @@ def _write(salvage: Salvage, target: Path, disk: Disk, progress: Progress) -> st
 
 
 def _records(salvage: Salvage) -> Iterator[Element]:
-    """Return the records that survive compaction.
+    """Return the salvaged records, omitting those that compaction would remove.
 
-    The compacted records are dropped because some of them may have been lost without detection. Keeping the rest would
-    then leave gaps in key versions.
+    Some of the compacted records may have been lost without the salvage detecting it. Keeping the others would then
+    leave gaps in the version numbers of their keys, so all of them are dropped.
     """
     heads = ((pack(mvcc.decode_revision(item.key)), item.user_key) for item in salvage.items())
     survives = survivor_test(heads, salvage.written_compact_revision)

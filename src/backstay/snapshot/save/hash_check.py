@@ -190,7 +190,9 @@ def compare(answer: MemberHash, revision: Revision, compact_revision: Revision, 
 
 
 def refusal_of(sender: HashSource, comparisons: Sequence[Comparison]) -> BackstayError | None:
-    """Return the error for rejecting the snapshot from `sender`, or None if no member's hash differs from the snapshot."""
+    """Return the error that rejects a snapshot because a member's hash differs from the snapshot's hash, or None if no
+    hash differs. `sender` is the member that sent the snapshot.
+    """
     different = [comparison for comparison in comparisons if comparison.verdict is Verdict.DIFFERENT]
     if not different:
         return None

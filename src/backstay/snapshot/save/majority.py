@@ -34,7 +34,7 @@ def agreeing_with_snapshot(sender: MemberId, comparisons: Sequence[Comparison]) 
 
 
 def largest_other_group(comparisons: Sequence[Comparison]) -> list[Comparison]:
-    """Return the largest group of members that match each other but differ from the snapshot."""
+    """Return the largest group of members that have the same hash as each other, but a different one from the snapshot."""
     different = [one for one in comparisons if one.verdict is Verdict.DIFFERENT]
     groups = Counter((one.compact_revision, one.hash) for one in different)
     largest = max(groups, key=groups.__getitem__, default=None)
@@ -53,7 +53,8 @@ def difference_findings(comparisons: Sequence[Comparison]) -> list[Finding]:
 def from_majority[Result](
     save: Callable[[Endpoint | None], Result], options: ConnectionOptions, *, is_named: bool
 ) -> Result:
-    """Call `save` with the default member, and retry with a member of the majority if the first one is outvoted.
+    """Save a snapshot by calling `save` with the default member. If that member's data differs from the majority's,
+    retry with a member of the majority.
 
     If the user specified the endpoints explicitly (`is_named`), the retry must use one of those endpoints.
     """

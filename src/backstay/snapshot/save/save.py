@@ -46,12 +46,12 @@ MODE = 0o600
 _PAUSES = (0.5, 2.0, 4.0)
 """The delay in seconds before each retry when a lagging follower has sent a stale snapshot."""
 _QUICKLY_HASHED_BYTES = 128 << 20
-"""The size limit for comparing fresh hashes in every backup. Up to this database size, each backup requests a fresh
-HashKV from all members, which also covers the latest writes.
+"""The largest database size for which every backup asks all members to compute a new HashKV. A new hash has the
+advantage that it also covers the latest writes.
 
-A member blocks writes while computing HashKV, for about half a second per GiB, so backups of larger databases rely on
-`stored_hash_check`. They never request a fresh hash from the member that sent the snapshot, because it would cover the
-same pages as the SHA-256 that was just received.
+A member blocks writes while computing HashKV, for about half a second per GiB. Backups of larger databases therefore
+rely on `stored_hash_check`. They never request a new hash from the member that sent the snapshot, because that hash
+would cover the same pages as the SHA-256 that was just received.
 """
 
 
@@ -123,10 +123,11 @@ def save(
     beside: Callable[[Path], None] | None = None,
     replaces: bool = False,
 ) -> SaveReport:
-    """Save a verified snapshot to `path`, which must not exist unless `replaces` is set.
+    """Save a verified snapshot to `path`. The file must not exist yet, unless `replaces` is set.
 
-    `beside` is called with the temporary path once the file is complete but before it is verified, so that a backup can
-    start reading it. If `beside` is given, the report includes the `classification` of the records.
+    The optional callback `beside` lets a backup start reading the snapshot early. It is called with the temporary path
+    once the file is complete, but before the file is verified. If this callback is given, the report includes the
+    `classification` of the records.
 
     May raise `TargetExists`, `TargetUnwritable`, `TargetFull`, `InputOutput`, `StreamBroken`, `SnapshotInvalid`,
     `MembersDisagree` or any error from the stream. An error does not leave a file behind.
@@ -154,13 +155,13 @@ def saved_without_name(
     state: Path | None = None,
     beside: Callable[[Path], None] | None = None,
 ) -> Iterator[SaveReport]:
-    """Save a verified snapshot to an anonymous file in `directory`, which is deleted at the end of the `with` block.
+    """Save a verified snapshot to an anonymous file in `directory`. The file is deleted at the end of the `with` block.
 
-    Inside the block, the file can be opened at the report's `path`. The history of member comparisons is kept in the
-    `state` directory.
+    Inside the block, the file can be opened at the report's `path`. The results of comparing the members' data are kept
+    in the `state` directory.
 
-    Raises the same errors as `save`, with one exception: if the members that match the snapshot form the largest group,
-    differing members are reported as findings instead.
+    Raises the same errors as `save`, except when some members differ from the snapshot but the largest group of members
+    matches it. The differing members are then reported as findings instead of as an error.
     """
     began = clock.monotonic()
     with translated(directory):
@@ -248,8 +249,10 @@ def _prove(
 def _prove_backup(
     path: Path, *, source: SnapshotSource, state: Path | None, clock: Clock, progress: Progress, classifies: bool
 ) -> SaveProof:
-    """Verify a snapshot for a backup. Unlike `_prove`, this avoids pausing writes on a large database. It also
-    tolerates differing members, provided that the members that match the snapshot form the largest group.
+    """Verify a snapshot that will be stored as a backup.
+
+    This differs from `_prove` in two ways. It avoids pausing etcd's writes if the database is large. It also accepts
+    members whose data differs from the snapshot, provided that the matching members form the largest group.
     """
     is_small = path.stat().st_size <= _QUICKLY_HASHED_BYTES
     history = HashHistoryFile(state, source.cluster_id)
@@ -273,7 +276,8 @@ def _prove_backup(
 
     proof = compared_with(stored.due)
     comparisons = (*proof.comparisons, *stored.comparisons)
-    # A stored hash may predate the corruption, so it must not outvote a freshly computed hash.
+    # A stored hash may have been computed before the data became corrupt. It must therefore not count towards a
+    # majority against a freshly computed hash.
     has_new_difference = bool(largest_other_group(proof.comparisons))
     if stored.due != source.others and (has_new_difference or _is_tie(source.hashes, comparisons)):
         proof = compared_with(source.others)
@@ -285,7 +289,9 @@ def _prove_backup(
 
 
 def _is_tie(sender: HashSource, comparisons: Sequence[Comparison]) -> bool:
-    """Check whether the members that match the snapshot are tied with the largest group that differs from it."""
+    """Check whether the hash comparison is a tie: the members that match the snapshot are exactly as many as the
+    largest group of members with a different hash.
+    """
     return len(agreeing_with_snapshot(sender.member_id, comparisons)) == len(largest_other_group(comparisons))
 
 
@@ -325,10 +331,11 @@ def _staleness(source: SnapshotSource, revision: Revision) -> Iterator[Finding]:
 
 
 def _refuse_outdated(source: SnapshotSource, revision: Revision) -> None:
-    """Reject a stale snapshot from a single-member cluster.
+    """Reject a snapshot from a single-member cluster if it is older than the revision that etcd reported before the
+    transfer.
 
-    Older etcd releases send whichever file is at their database path, even if it has been replaced. An outdated file
-    passes the hash check for its own revision.
+    Older etcd releases send whichever file is at their database path, even if that file has been replaced with an
+    outdated one. The hash check does not detect this, because the outdated file is valid for its own revision.
     """
     if source.is_alone and revision < source.revision:
         raise errors.SnapshotInvalid(

@@ -1,8 +1,11 @@
 """Compare members during the backup of a large database without pausing their writes.
 
-Reading the hashes that members stored at their last compactions is cheap. A member must compute a fresh hash only if
-stored hashes have not covered it for a day. This happens if its etcd release is too old, if compaction is not running,
-or if it was restarted before this host first compared it.
+Members store a hash at each compaction, and reading these hashes is cheap. A member has to compute a fresh hash only if
+it has gone a day without being compared through stored hashes. This happens if:
+
+* its etcd release is too old
+* compaction is not running
+* the member was restarted before this host first compared it
 """
 
 import logging
@@ -27,8 +30,8 @@ _log = logging.getLogger(__name__)
 
 
 class StoredCheck(NamedTuple):
-    """The result of comparing stored hashes. `due` lists the members that must compute a fresh hash, and `comparisons`
-    covers the rest.
+    """The result of comparing the hashes that members stored at their last compactions. `due` lists the members that
+    must compute a fresh hash, and `comparisons` contains the results for the other members.
     """
 
     due: tuple[HashSource, ...]
@@ -43,8 +46,8 @@ def check_stored_hashes(
     file: HashHistoryFile,
     now: float,
 ) -> StoredCheck:
-    """Compare the stored compaction hashes of `sender` and `others`. `revision` and `compact_revision` describe the
-    snapshot that `sender` provided.
+    """Check whether the member that sent the snapshot (`sender`) agrees with the other members, by comparing the hashes
+    that they stored at compaction. `revision` and `compact_revision` describe the snapshot.
     """
     confirmed: set[MemberId] = set()
     differences: dict[MemberId, Comparison] = {}
@@ -64,8 +67,8 @@ def check_stored_hashes(
     if earlier is not None:
         compare(earlier, hashes_of_earlier_compaction(_clients((sender, *others)), earlier))
 
-    # These members would have to compute a hash anyway, so request the hash of the last compaction, which is almost
-    # always stored.
+    # Some members would still have to compute a new hash. First try to avoid that by requesting the hash of their last
+    # compaction, which they have almost always stored.
     due = _due(sender, others, file.history, now)
     if due and not differences and compact_revision > 0 and _is_news(compact_revision, (sender, *due), file.history):
         hashes = hashes_of_last_compaction(_clients(due), compact_revision)
@@ -102,10 +105,11 @@ def note_fresh_hashes(
 
 
 def _due(sender: HashSource, others: Sequence[HashSource], history: HashHistory, now: float) -> tuple[HashSource, ...]:
-    """Return the members that must compute a fresh hash.
+    """Return the members that must compute a fresh hash, which never include the member that sent the snapshot
+    (`sender`).
 
-    The sender is never included. If the sender is due for a check, all other members are returned so that they are
-    compared with its snapshot.
+    Normally these are the members that are due for a check. If the sender itself is due, all other members are returned
+    so that their hashes are compared with its snapshot.
     """
     if history.is_due(sender.member_id, now):
         return tuple(others)
@@ -133,7 +137,9 @@ def _comparison(member: HashSource, confirmed: set[MemberId]) -> Comparison:
 def _differences(
     sender: HashSource, others: Sequence[HashSource], agreement: Agreement, hashes: Mapping[MemberId, HashKV]
 ) -> Iterator[Comparison]:
-    """Yield the members whose stored hash differs from the sender's or, if the sender has no stored hash, from the majority."""
+    """Yield the members whose stored hash differs from the hash of the member that sent the snapshot. If that member
+    has no stored hash, compare with the majority's hash instead.
+    """
     compared = agreement.same | agreement.different
     own = hashes[sender.member_id].hash if sender.member_id in compared else None
     for other in others:

@@ -58,11 +58,12 @@ def prove(
 ) -> SaveProof:
     """Verify the snapshot at `path`, whose SHA-256 checksum has already been checked.
 
-    `classifies` is passed to `inspect`. If `asks_source` is false, only the members in `others` are asked for their
-    hashes.
+    If `classifies` is true, the records are also classified for a backup while they are hashed (see `inspect`). If
+    `asks_source` is false, the member that sent the snapshot is not asked for its hash; only the members in `others`
+    are.
 
-    Raises `SnapshotInvalid` if the file is corrupt or its hash differs from the source member's hash. Raises
-    `MembersDisagree` if another member has different keys and `refuses_differences` is true.
+    Raises `SnapshotInvalid` if the file is corrupt or its hash differs from the source member's hash. If
+    `refuses_differences` is true, raises `MembersDisagree` when another member has different keys.
     """
     try:
         with open_file(path) as store:

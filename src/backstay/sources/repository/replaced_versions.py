@@ -30,8 +30,10 @@ class _Backup(NamedTuple):
 
 
 class ReplacedVersions:
-    """Compares backups to find overwritten and deleted versions of keys. `is_chosen` selects the keys, and `seek` must
-    not skip any selected key. Errors from `PointReader` are propagated.
+    """Compares backups to find the versions of keys that were overwritten or deleted.
+
+    `is_chosen` selects the keys. `seek` lets the reader skip ahead to the next wanted key, and must not skip any
+    selected key. Errors from `PointReader` are propagated.
     """
 
     def __init__(self, repository: Repository, is_chosen: Callable[[bytes], bool], seek: Seek) -> None:
@@ -65,8 +67,8 @@ class ReplacedVersions:
             if reference.name in self._runs:
                 runs[reference.name] = self._runs[reference.name]
             elif reference.kind not in (ObjectClass.ENTRIES, ObjectClass.COMPANIONS):
-                # Only a base data file is large enough that checking its footer against the manifest is cheaper than
-                # hashing the whole file.
+                # A base (full backup) data file is verified by checking its footer against the manifest. The other
+                # files are small enough that hashing them completely is cheaper.
                 reader = point.chain()[0] if reference.kind is ObjectClass.BASE else point.run(reference)
                 reader.authenticate()
                 chosen = [record for record in reader.within(b"", b"", seek=self._seek) if self._is_chosen(record.key)]

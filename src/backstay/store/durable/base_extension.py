@@ -27,6 +27,8 @@ class Addition:
 
 
 def plan_addition(state: StoreState, base: Database) -> Addition:
-    """Collect the data in `state` that is newer than `base`, the database file from which `state` reads its older records."""
+    """Collect the data in `state` that has not been written to the database file `base` yet. `base` must be the file
+    from which `state` reads its older records.
+    """
     names = {*schema.BUCKETS, *base.buckets()} - {schema.KEY}
     return Addition(state.frozen_rows(), state.frozen_buckets(names))

@@ -221,7 +221,9 @@ def adopt(store: DurableStore, plan: CheckpointPlan, built: BuiltBase) -> dict[i
 
 
 def checkpoint(store: DurableStore, *, build: Builder = build_in_child, grows: bool = False) -> None:
-    """Plan, run and adopt a checkpoint on the current thread. Unless `grows` is true, this also defragments the database."""
+    """Write a checkpoint on the current thread and switch the store to the resulting database. If `grows` is true, the
+    existing file is extended. Otherwise, a new file is written, which also defragments the database.
+    """
     plan = plan_checkpoint(store.state, base=store.database if grows else None)
     adopt(store, plan, run_checkpoint(store, plan, build=build))
 

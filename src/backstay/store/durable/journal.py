@@ -87,8 +87,8 @@ class Journal:
 
     @property
     def watermark(self) -> native.extension.Watermark | None:
-        """The durability watermark, which the native extension uses to determine which submissions are durable. None if
-        the journal uses the Python writer.
+        """The marker of how far the WAL has been flushed to disk. The native extension reads it to determine which
+        submitted writes are durable. None if the journal uses the Python writer.
         """
         return self._writer.watermark if isinstance(self._writer, NativeLogWriter) else None
 

@@ -354,7 +354,7 @@ def _without_log(directory: Path) -> str:
 
 
 def _journal_start(directory: Path, state: StoreState, log: Log) -> JournalStart:
-    # `_refuse_damage` would have raised an error if either were missing.
+    # The WAL's metadata and end position are both known, because `_refuse_damage` raises an error if either is missing.
     assert log.metadata is not None and log.end is not None
     members = state.cluster.members
     if not state.cluster.is_single:
@@ -400,9 +400,11 @@ def _cut_torn_tail(wal_dir: Path, log: Log, disk: StoreDisk) -> None:
 
 
 def check_keys(directory: Path, state: StoreState, sealing: Sealing | None, given_up: tuple[str, ...]) -> None:
-    """Raise `StoreKeyMissing` if the database needs an encryption key that `sealing` does not contain.
+    """Raise `StoreKeyMissing` if the database contains values whose encryption key is not configured. `sealing` holds
+    the configured keys.
 
-    The keys listed in `given_up` may be missing, and are declared lost. `given_up` is ignored if `sealing` is None.
+    `given_up` lists the keys that the user has declared lost. These may be missing, and are then recorded as lost. The
+    list is ignored if `sealing` is None.
     """
     note = state.sealing_note
     if note is None:

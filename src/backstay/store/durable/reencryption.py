@@ -32,7 +32,9 @@ NOTHING = encode_request(Request(requests.Txn(), 1))
 
 
 def seal_at_start(store: DurableStore, sealing: Sealing) -> bool:
-    """Re-encrypt all values as `sealing` specifies and use it for future writes. Return True if any change was needed."""
+    """Re-encrypt all stored values with the encryption settings in `sealing`, and use the same settings for future
+    writes. Return True if any change was needed.
+    """
     state = store.state
     if is_sealed(store, sealing):
         state.sealing = sealing

@@ -80,8 +80,8 @@ def plan_whole_file(store: DurableStore, base: BaseFile) -> Callable[[], WholeFi
     addition = plan_addition(state, database)
 
     def make() -> WholeFile:
-        # Wait until everything in the snapshot is durable, so that a power failure cannot roll back writes that a
-        # client has already received in a snapshot.
+        # Wait until all writes in the snapshot are on disk. Otherwise, after a power failure, the client's snapshot
+        # could contain writes that the server has lost.
         store.journal.append([])
         new_pages = _PageQueue()
         grown = addition.write(database, new_pages.add)

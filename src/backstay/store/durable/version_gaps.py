@@ -1,9 +1,11 @@
 """Repairs gaps in key version numbers that backstay 0.5.0 and earlier left in a data directory's database (see
 `formats.record_scan`).
 
-Those releases appended only the records that survived a compaction to a file that still contained older records of the
-same keys. The gaps therefore lie below the compact revision, and removing the compacted records eliminates them. The
-WAL is not modified, and the removed records were already inaccessible to clients.
+After a compaction, those backstay versions appended only the surviving records to the database file. The file still
+contained older records of the same keys, so the versions in between were missing.
+
+All such gaps lie below the compact revision, so removing the compacted records eliminates them. Clients could no longer
+read those records anyway. The WAL is not modified.
 """
 
 from collections.abc import Iterable, Iterator
@@ -38,8 +40,8 @@ def last_version_gap(database: Database) -> int:
 
 
 def is_miscounted(database: Database, last_gap: int) -> bool:
-    """Check whether etcd has stored an incorrect key version above the compact revision. Repairing that gap would
-    delete history.
+    """Check whether the last gap in key version numbers lies above the compact revision, which means that etcd itself
+    stored an incorrect version. Repairing such a gap would delete history.
     """
     return last_gap > max(stored_compact_revision(database), 0)
 

@@ -64,9 +64,9 @@ def consistent_index(database: Database) -> int:
 def read_segments(directory: Path, from_index: int, *, newest: Callable[[Path], Buffer] = map_file) -> Log:
     """Read the WAL in `directory` and return the entries after `from_index`, along with any problems found.
 
-    `newest` opens the last segment, which another process may truncate at any time. Pass `map_written` for a WAL
-    written by backstay's own server, and `copied` for any other server's WAL. Raises `SourceChanged` if an older
-    segment is truncated while it is being read.
+    Another process may truncate the last segment at any time, so the caller supplies the function that opens it
+    (`newest`). Use the function `map_written` for a WAL written by backstay's own server, and the function `copied` for
+    any other server's WAL. Raises `SourceChanged` if an older segment is truncated while it is being read.
     """
     names = sorted(path.name for path in directory.iterdir() if wal.parse_segment_name(path.name) is not None)
     segments: list[Segment] = []

@@ -25,7 +25,8 @@ class Segments:
 
     def __init__(self, directory: Path, end: LogEnd, disk: StoreDisk, locks: DirectoryLocks, size: int) -> None:
         name = parse_segment_name(end.segment)
-        assert name is not None  # The name is valid because the WAL was read from this segment.
+        # The file name is known to be valid, because this segment has already been read as part of the WAL.
+        assert name is not None
         self._directory = directory
         self._disk = disk
         self._locks = locks

@@ -158,7 +158,10 @@ class Sealing:
         return SealingNote(probes, self.rule) if probes else None
 
     def unopened(self, note: SealingNote) -> list[bytes]:
-        """Return the test values in `note` that cannot be decrypted, because their key is missing or has a different secret."""
+        """Check the configured keys against a database's encryption metadata (`note`), which contains one test
+        ciphertext per key. Return the ciphertexts that cannot be decrypted because their key is missing or has a
+        different secret.
+        """
         return [probe for probe in note.probes if not self._opens(probe)]
 
     def _opens(self, probe: bytes) -> bool:

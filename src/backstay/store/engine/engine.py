@@ -372,7 +372,9 @@ class Engine:
         return self._compacting is not None
 
     def drop_history(self) -> None:
-        """Remove the next batch of compacted records from memory. `tick` also calls this method, but less frequently."""
+        """Remove the next batch of compacted records from memory. The periodic `tick` also calls this method, so
+        calling it directly only speeds up the removal.
+        """
         if self._compacting is not None:
             if next(self._compacting, True) is None:
                 self.hub.forget_backlogs()

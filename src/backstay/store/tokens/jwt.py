@@ -97,7 +97,9 @@ class SignedTokens:
         """Do nothing. The user's JWTs are invalidated by the increase in the auth revision."""
 
     def forget_all(self) -> None:
-        """Do nothing. Existing JWTs are invalidated by the increase in the auth revision."""
+        """Do nothing. JWTs do not need to be revoked, because the auth revision increases and that invalidates all
+        existing ones.
+        """
 
 
 def _private_key(pem: bytes) -> Any:

@@ -74,7 +74,9 @@ class WatchBatch(NamedTuple):
     events: tuple[WatchEvent, ...] = ()
     compact_revision: Revision | None = None
     unread: UnreadEvents | None = None
-    """The deferred events that replace `events` if building them all at once would block the server."""
+    """Events that are built later, in steps. They are used instead of `events` when building all events at once would
+    block the server.
+    """
 
     @property
     def first_revision(self) -> int:

@@ -54,8 +54,8 @@ class WatchHub:
         self._future: dict[Watcher, None] = {}
         """Watchers whose start revision has not been reached yet."""
         self._resting: dict[Watcher, object] = {}
-        """The up-to-date watchers that requested stored (still encrypted) values. Each is mapped to the keyring that
-        was in use when the watcher caught up.
+        """The watchers that have caught up and that asked for values as stored, without decryption. Each maps to the
+        encryption keys in use when it caught up, so that a key change can be detected.
         """
         self._count = 0
         """The sequence number of the latest event, used to find watchers that have not received an event since the last
@@ -63,7 +63,7 @@ class WatchHub:
         """
         self._ready: list[Delivery] = []
         self._puts: list[Put] = []
-        """Published puts whose event batches have not been added to `_ready` yet."""
+        """The puts that have been published but not yet converted to event batches and queued in `_ready`."""
         self._refused: list[tuple[Watcher, str]] = []
 
     def open_stream(self) -> WatchStream:
@@ -150,10 +150,10 @@ class WatchHub:
         return self._state.revision
 
     def publish_put(self, item: KeyValue, before: KeyValue | None) -> None:
-        """Publish a revision that consists of a single put. `before` is the key's previous record.
+        """Notify watchers of a revision that consists of a single put. `before` is the key's previous record.
 
-        The events are built later, together with those of subsequent puts, when the server collects them during the WAL
-        fsync.
+        The watch events are not built yet. The server collects them while it waits for the WAL fsync, and they are then
+        built together with the events of later puts.
         """
         if self._future:
             self._prepare_puts()
@@ -162,8 +162,8 @@ class WatchHub:
             self._puts.append((item, before))
 
     def _prepare_puts(self) -> None:
-        """Build the event batches for the pending puts. This must be called before adding a watcher to the index and
-        before building a newer batch.
+        """Turn the pending puts into batches of watch events. Call this before adding a watcher to the index, and
+        before building a batch for any later change.
         """
         if not self._puts:
             return
@@ -272,10 +272,11 @@ class WatchHub:
         return ready
 
     def wake_resting(self) -> None:
-        """Prepare new events for the up-to-date watchers that requested stored values. If the encryption keys have
-        changed, these watchers are ended because every stored value has changed.
+        """Prepare new events for the up-to-date watchers that receive values as stored, without decryption. If the
+        encryption keys have changed, every stored value has changed too, so these watchers are ended instead.
 
-        Call this before a compaction so that it does not remove events that an up-to-date watcher has not received yet.
+        Call this before a compaction, which could otherwise remove events that an up-to-date watcher has not received
+        yet.
         """
         for watcher in [watcher for watcher in self._resting if watcher.next_revision <= self._state.revision]:
             if self._resting.pop(watcher) is not self._state.sealing:
@@ -481,7 +482,7 @@ def missed(state: StoreState, within: KeyRange, first: int) -> Missed:
     main = first - 1
     for looked_at, (packed, key) in enumerate(state.records_since(first)):
         before, main = main, packed >> MAIN_SHIFT
-        if main > newest:  # The state is a view of an older revision, so ignore later records.
+        if main > newest:  # `state` shows the data as of an older revision, so ignore any records after that revision.
             break
         if looked_at >= MAX_SCANNED and main != before:
             return Missed(found, before)
@@ -491,8 +492,8 @@ def missed(state: StoreState, within: KeyRange, first: int) -> Missed:
 
 
 def _is_kept(state: StoreState, key: bytes, packed: int, compacted: int) -> bool:
-    """Check whether a record survives compaction. Only one record per key is kept, so if a transaction wrote a key
-    twice at the compact revision, the first record is removed.
+    """Check whether a record survives compaction. Compaction keeps only one record per key. If a transaction wrote a
+    key twice at the compact revision, the first of the two records is therefore removed.
     """
     return packed >> MAIN_SHIFT > compacted or state.index.has(key, packed)
 
@@ -513,7 +514,7 @@ larger than 4 MiB.
 Delivery = tuple[Sequence[Watcher], WatchBatch]
 """A pair of the receiving watchers and the batch to send to them."""
 Put = tuple[KeyValue, KeyValue | None]
-"""The record of a single-put revision, paired with the key's previous record."""
+"""The record written by a revision that consists of a single put, and the previous record of the same key, if any."""
 
 
 def joined_puts(puts: Sequence[Put], index: WatcherIndex) -> Iterator[tuple[list[RangeWatchers], list[Put]]]:

@@ -20,8 +20,8 @@ class Watcher:
     client cancels the watcher.
     """
     last_event: int = 0
-    """The sequence number of the last event for this watcher. Single puts are tracked in `RangeWatchers.last_event`
-    instead, which may be more recent.
+    """The sequence number of the last event recorded for this watcher. Single puts are recorded once for all watchers
+    of a key range instead, so `RangeWatchers.last_event` may be more recent.
     """
     last_round: int = 0
     """The event sequence number at the last round of progress notifications."""
@@ -49,12 +49,12 @@ class WatchStream:
     watchers: dict[int, Watcher] = field(default_factory=dict)
     next_id: int = 0
     is_stalled: bool = False
-    """Set by the server while the client is reading too slowly. While it is set, the hub does not read history for this
+    """Whether the client is reading too slowly. While the server has this flag set, no past events are read for this
     stream's watchers.
     """
     is_busy: bool = False
-    """Set by the server while it is reading `UnreadEvents` for this stream. While it is set, the hub reads more history
-    only when necessary.
+    """Whether the server is currently reading a large, lazily loaded batch of events (`UnreadEvents`) for this stream.
+    During that time, the watch hub reads further history only when necessary.
     """
     next_notes: float = 0.0
     """The time at which the next progress notifications are due, on the engine's monotonic clock."""

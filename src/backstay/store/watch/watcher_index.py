@@ -20,7 +20,7 @@ class WatcherGroup(tuple[Watcher, ...]):
     """
 
     routes: Any = None
-    """A slot in which the server caches the streams of these watchers (see `server/handler/watch.py`)."""
+    """The server's cached information about the streams that these watchers belong to (see `server/handler/watch.py`)."""
 
 
 @dataclass(slots=True, eq=False)
@@ -29,7 +29,7 @@ class RangeWatchers:
 
     watchers: dict[Watcher, None] = field(default_factory=dict)
     last_event: int = 0
-    """The event sequence number of the last put that was sent to all watchers of the range."""
+    """The sequence number of the last put event that was sent to all watchers of the range."""
     _for_puts: tuple[WatcherGroup, WatcherGroup] | None = None
 
     def for_puts(self) -> tuple[WatcherGroup, WatcherGroup]:

@@ -207,8 +207,8 @@ def down(call: Call, *, directory: Path | None, name: str | None, purge: bool) -
 
 
 def _ended_text(report: DownReport, ended: str, removed: str) -> str:
-    """Describe the stopped members and the removed and retained files. The verbs `ended` and `removed` distinguish a
-    plan from a result.
+    """Describe which members are stopped and which files are removed or kept. The caller supplies the verbs in `ended`
+    and `removed`, so that the text can describe either a plan or a result.
     """
     lines = [
         f"{ended} {member.name}, process {member.pid}{' (killed because it did not exit)' if member.was_killed else ''}"

@@ -444,7 +444,8 @@ def named_locations(locations: Sequence[str], taken: Collection[str] = ()) -> di
     that are already in use.
     """
     found: dict[str, str] = {}
-    stem = "repository" if taken else "place"  # Scripts depend on the default names that `config init` assigns.
+    # The default names that `config init` assigns must not change, because scripts depend on them.
+    stem = "repository" if taken else "place"
     for number, written in enumerate(locations, start=len(taken)):
         name, separator, location = written.partition("=")
         if not separator or "/" in name:

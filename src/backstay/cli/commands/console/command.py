@@ -91,7 +91,7 @@ def command(
         with site.objects(first, "", 0):
             pass  # Open the source now so that an unreadable file is reported here instead of in the browser.
     environment = {**call.environment, **secret_variables(access)}
-    if len(site.datasets) == 1:  # With several clusters, the first page needs only a few templates.
+    if len(site.datasets) == 1:  # Skip precompiling for several clusters, whose start page uses few templates.
         compile_templates()
     # Stop the garbage collector from repeatedly scanning all modules and templates while an index is built.
     gc.freeze()

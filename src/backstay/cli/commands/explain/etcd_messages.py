@@ -246,7 +246,9 @@ MESSAGES: tuple[Message, ...] = (
 )
 
 _LEAST_CELLS, _LONG_CELLS = 7, 12
-"""The minimum length for matching a truncated message: 7 characters if the fragment contains a space, otherwise 12."""
+"""The minimum number of characters that a truncated message must share with a known message to match it. The minimum is
+7 if the shared text contains a space, and 12 otherwise.
+"""
 
 
 def find_message(text: str) -> Message | None:

@@ -28,7 +28,8 @@ _COST = 200
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """Arranges a list for printing, sorted by `order` unless `order` is None.
+    """A helper that prepares a list for printing. The list is sorted by the key function `order`, or left unsorted if
+    that is None.
 
     At most `held_bytes` of text is kept in memory. The rest is written to a temporary file in the directory returned by
     `spill`. Raises `TargetFull` if that directory runs out of disk space.
@@ -68,7 +69,7 @@ class Listing:
         return (text for (text,) in in_order(pieces, self.spill, self.held_bytes))
 
     def numbered(self, texts: Iterable[tuple[int, list[str]]]) -> Iterator[list[str]]:
-        """Return the texts, sorted by their associated numbers. Callers pass this method as a
+        """Sort (number, text) pairs by number and return the texts. This method is used as a
         `kube.printers.jsonpath.list_stream.Arrange` callback.
         """
         return in_order((((number, 0, ""), lines) for number, lines in texts), self.spill, self.held_bytes)

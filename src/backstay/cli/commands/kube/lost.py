@@ -212,10 +212,10 @@ def lost(
 
 
 def _present_source(call: Call, kube: KubeSettings, first: str) -> str:
-    """Return the source that represents the current cluster, which is normally `live`.
+    """Return the source to use as the current state of the cluster. This is normally the running etcd (`live`).
 
-    If this host cannot read etcd and `first` is a repository, use that repository instead. This fallback does not apply
-    if the user specified --to or --endpoints.
+    If this host cannot read etcd and the other source (`first`) is a repository, fall back to that repository's most
+    recent data. There is no fallback if the user specified --to or --endpoints.
     """
     found = find_repository(first, kube.sources.access)
     context = click.get_current_context()

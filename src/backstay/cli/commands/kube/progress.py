@@ -18,7 +18,7 @@ _BEGINS_AT = 8 << 20
 
 
 def watched(every: Iterable[KubernetesObject], reporting: Reporting, phase: str) -> Iterator[KubernetesObject]:
-    """Yield the objects in `every`, showing a progress bar while they are read."""
+    """Yield the given objects, showing a progress bar while they are read."""
     progress: Progress | None = None
     done = 0
     every = iter(every)

@@ -27,7 +27,7 @@ class Answer(Enum):
 
     ALL = auto()
     SELECTION = auto()
-    """Only the part of the plan that the same command would apply if it were run with --yes."""
+    """Accept only the part of the plan that --yes would apply without prompting."""
     NOTHING = auto()
 
 
@@ -41,8 +41,10 @@ _THREE_CHOICES = _ALL_OR_NOTHING | dict.fromkeys(("m", "missing"), Answer.SELECT
 
 
 def ask_person(shown: Plan, named: Plan, place: str | None) -> Answer:
-    """Ask the user whether to apply the full plan (`shown`). If the explicitly selected part (`named`) is a separate
-    plan that would change the cluster, offer it as an alternative. `place` is the selected namespace.
+    """Ask the user whether to apply the full restore plan (`shown`).
+
+    `named` is the plan for only the objects that the user selected. It is offered as an alternative if it is a separate
+    plan and would change the cluster. `place` is the selected namespace.
     """
     if shown is named or not named.changes_cluster:
         return _ask(f"{question(shown)} [y/N]:", _TWO_CHOICES, "Enter y or n.")
@@ -123,8 +125,10 @@ class Screens:
         return job.choose(named, takes_all=answer is Answer.ALL)
 
     def show_ending(self, plan: Plan, remarks: Sequence[errors.BackstayError]) -> None:
-        """Print any remaining problems and the closing summary. With machine-readable output, raise the first problem
-        instead, unless the plan was chosen interactively.
+        """Print any remaining problems and the closing summary.
+
+        If the output is machine-readable and the user did not choose the plan interactively, raise the first problem as
+        an error instead.
         """
         reporting = self._call.reporting
         is_program = self._call.output is not Format.TABLE or reporting.log_format is LogFormat.JSON

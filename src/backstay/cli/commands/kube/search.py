@@ -214,8 +214,8 @@ def _objects(
     history: bool,
     reads_secrets: bool,
 ) -> Iterator[KubernetesObject]:
-    """Yield the objects to search. Objects whose raw value cannot contain `wanted` are skipped. With `history`,
-    versions that fail `is_unread` are skipped as well.
+    """Yield the objects to search, skipping those whose raw value cannot contain the search text `wanted`. When
+    searching past versions (`history`), also skip those for which `is_unread` returns False.
     """
     is_default = bool(wanted) and may_be_default(wanted, objects)
     sieve = sieve_for(wanted, objects.release, shows_secrets=reads_secrets, is_default=is_default)

@@ -122,7 +122,8 @@ def reset(call: Call, *, name: str | None, etcd: Path | None, length: str) -> No
         raise errors.LabAbsent("there is no lab to reset")
     call.confirm("This recreates the broken cluster and resets the clock to 0:00. Continue?")
     if current is not None and find_supervisor(current.place) is not None:
-        # Enter the running lab so that the recreated lab shares the isolated environment of the open shell.
+        # The user's open shell is in the isolated environment of the running lab. Enter that environment first, so that
+        # the lab is recreated in the same one.
         current = practice.inside()
     before = current.settings if current is not None and current.lab.name == chosen else None
     engine = _engine(etcd)

@@ -275,8 +275,8 @@ def _recover_this_host(call: Call, host: LocalHost, request: RecoverRequest) -> 
         ending.callback(progress.finish)
         if not call.dry_run:
             ending.enter_context(full_speed())
-            # With --yes, allow use of the reserved disk space now, because restore sources are downloaded before the
-            # plan is shown.
+            # With --yes, the recovery is already confirmed, so the reserved disk space may be used from the start. It
+            # may be needed this early because restore sources are downloaded before the plan is shown.
             if call.yes:
                 ending.enter_context(using_reserve())
         ending.enter_context(selecting(selector))

@@ -72,7 +72,9 @@ class Conversation:
 
     @property
     def _has_asked(self) -> bool:
-        """Whether the user may have been prompted, in which case time has passed and the host must be inspected again."""
+        """Whether the user may have been prompted. The host can change while a prompt is waiting, so it must then be
+        inspected again.
+        """
         return not self.call.yes or (not self.cluster_name and sys.stdin.isatty())
 
     def bootstrap(self, options: RecoverOptions, request: SourceRequest, program: Path | None) -> int:
@@ -191,10 +193,10 @@ class Conversation:
     def _confirm(
         self, verb: str, name: str, guard: Callable[[str], None], unreadable: Sequence[str], *, other_sources: int = 0
     ) -> str:
-        """Ask for confirmation and return the member name that the user provided.
+        """Ask the user to confirm the operation, and return the member name that they provided.
 
-        If `name` is set, the user must type it or pass it with --cluster-name. Unless the name was typed correctly, a
-        yes/no prompt follows.
+        If `name` is set, the user must type it or pass it with --cluster-name. Typing it correctly counts as
+        confirmation. In all other cases, a yes/no prompt follows.
         """
         is_asked = bool(name) and not self.cluster_name and sys.stdin.isatty()
         typed = ask_for_name(self.call, verb, name) if is_asked else self.cluster_name
@@ -223,8 +225,8 @@ def ask_for_name(call: Call, verb: str, name: str) -> str:
 
 
 def lockout_status(report: object) -> int:
-    """Return the exit status for a healthy cluster: a warning if the saved keys or other parts of the saved control
-    plane were not restored.
+    """Return the exit status for a recovery that ended with a healthy cluster. The status is a warning if the backed-up
+    keys or other parts of the backed-up control plane were not restored.
     """
     is_locked_out = isinstance(report, RecoverReport) and report.pki is PkiAction.KEEP
     has_omissions = isinstance(report, RecoverReport | PkiReport) and bool(report.omissions)

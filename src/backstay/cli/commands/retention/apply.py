@@ -77,8 +77,10 @@ def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str
 
 
 def _require_one_policy(plan: Plan, configured: ConfiguredPolicy, now: datetime) -> None:
-    """Raise `RetentionRefused` if the plan would mark backups for deletion that the policy in backstay.toml retains.
-    `retention sweep` would never delete such backups.
+    """Raise `RetentionRefused` if the plan conflicts with the retention policy in backstay.toml.
+
+    A plan conflicts if it marks a backup for deletion that the policy retains, because `retention sweep` would never
+    delete that backup.
     """
     own = (point for point in plan.decision.points if point.cluster == configured.cluster.name)
     reasons = decide(own, now, configured.policy).reasons

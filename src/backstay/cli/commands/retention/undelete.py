@@ -69,8 +69,9 @@ def undelete_backups(call: RepositoryCall, *, points: tuple[str, ...], everythin
 
 
 def _choose(copies: AllCopies, words: Sequence[str], now: datetime) -> list[Backup]:
-    """Return the backups specified in `words`, or all backups if `words` is empty. Only copies that are marked for
-    deletion are included. Raise `PointNotExpired` if a specified backup has no such copy.
+    """Return the backups to undelete: those specified in `words`, or all backups if `words` is empty. A backup can
+    exist in several repositories, and only its copies that are marked for deletion are included. Raise
+    `PointNotExpired` if a specified backup is not marked anywhere.
     """
     backups = copies.backups
     recallable = copies.run(lambda place: place.recallable())

@@ -290,8 +290,10 @@ def _open(location: str, access: Access, stack: ExitStack) -> Destination | Arri
 def _kept_for(text: str, reporting: Reporting) -> timedelta:
     """Parse the --keep retention period.
 
-    Two kinds of value are ambiguous: `1m` could mean a minute or a month, and `0` means "no limit" in many tools. For
-    these values, print a warning and keep all old backups. `0` is accepted if --keep-last is also specified.
+    If the value is ambiguous, print a warning and keep all old backups. There are two such cases:
+
+    * A value such as `1m` could mean minutes or months.
+    * `0` means "no limit" in many tools. It is not treated as ambiguous if --keep-last is also specified.
     """
     if re.fullmatch(r"\d+m", text, re.ASCII):
         reporting.warn(

@@ -93,7 +93,8 @@ def _apply(node: Node, values: list[Any]) -> list[Any]:
     if isinstance(node, Field):
         return [value[node.name] for value in values if isinstance(value, dict) and node.name in value]
     if isinstance(node, Constant):
-        # A string constant is printed once, but a number or boolean is repeated for each preceding match.
+        # A string constant is printed once. A number or boolean is printed once for each value that the path has
+        # matched so far.
         return [node.value] if isinstance(node.value, str) else [node.value] * len(values)
     if isinstance(node, Wildcard):
         return [child for value in values for child in _children(value)]

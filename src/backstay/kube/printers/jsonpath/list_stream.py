@@ -55,8 +55,8 @@ _JSON = _Writing(_one_of_a_list, "[\n    ", ",\n    ", "\n]\n", "[]\n")
 
 
 class _Question(NamedTuple):
-    """A path that is evaluated separately for each object, as if it were the only item in the list. `body` is None
-    unless the template part is a range.
+    """A JSONPath expression from one part of the template. It is evaluated for one object at a time, as if that object
+    were the only item in the list. For a `range`, `body` is the template inside the loop; otherwise it is None.
     """
 
     part: int
@@ -118,14 +118,14 @@ def _joined(texts: Iterator[str], writing: _Writing) -> Iterator[str]:
 
 
 def _is_fixed(path: Path) -> bool:
-    """Check whether the result of a path is independent of the list's items."""
+    """Check whether a JSONPath expression gives the same result regardless of the items in the List."""
     first = path.nodes[0] if path.nodes else None
     return isinstance(first, Constant) or (isinstance(first, Field) and first != _ITEMS)
 
 
 def _of_each(path: Path) -> list[Path]:
-    """Rewrite `path` as equivalent paths that can be evaluated one object at a time. Return an empty list if that is
-    not possible.
+    """Rewrite a JSONPath expression for a whole List as equivalent expressions that can be evaluated on one item at a
+    time. Return an empty list if that is not possible.
     """
     first = path.nodes[0] if path.nodes else None
     second = path.nodes[1] if len(path.nodes) > 1 else None
@@ -141,7 +141,8 @@ def _of_each(path: Path) -> list[Path]:
 
 def _without_unions(nodes: tuple[Any, ...]) -> list[Path]:
     if any(isinstance(node, Constant) for node in nodes):
-        # A string constant is printed once regardless of the number of matches, so it cannot be evaluated per object.
+        # A string constant is printed once for the whole list. Evaluating the path separately for each object would
+        # repeat it.
         return []
     indexes = [position for position, node in enumerate(nodes) if isinstance(node, Union)]
     if not indexes:

@@ -59,8 +59,7 @@ def read_template(text: str) -> Template:
         else:
             parts.append(path)
     while open_ranges:
-        # If `end` is missing, the rest of the template is used as the range body and is also printed once after the
-        # range.
+        # A `{range}` without an `{end}` repeats the rest of the template for each item, and then prints it once more.
         over, outer = open_ranges.pop()
         parts = [*outer, Range(over, tuple(parts)), *parts]
     return Template(tuple(parts))

@@ -206,9 +206,10 @@ _DONE = ("Canceled", "Interrupted", "Completed")
 
 
 def _active_responder(item: JsonObject) -> tuple[JsonObject | None, int, int]:
-    """Return the active responder, the number of responders that have started, and the total number of responders.
+    """Return the active eviction responder, the number of responders that have started, and the total number of
+    responders.
 
-    If no responder is active, the first element is the last finished responder, or None if none has started.
+    If no responder is active, the one that finished last is returned in its place, or None if no responder has started.
     """
     every = items(item, "status", "targetResponders")
     active = [entry for entry in every if entry.get("state") == "Active"]

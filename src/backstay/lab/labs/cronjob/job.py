@@ -24,7 +24,9 @@ from backstay.runtime import file_status
 MANIFEST, LOG, REQUEST = "cronjob/cronjob.yaml", "cronjob/jobs.log", "job-request"
 RUN_SECONDS = 60.0
 _SEEN = ("/backup", "/scripts", "/etc/kubernetes", "/var/lib")
-"""The directories that a backup script typically uses. Paths under them are remapped even if they are not backed by a volume."""
+"""The container directories that a backup script typically uses. Paths under them are translated to local paths even if
+no volume is mounted there.
+"""
 
 
 @dataclass(frozen=True, slots=True)
