@@ -54,7 +54,7 @@ def test_an_object_restore_is_recorded_with_its_user_and_count_but_no_names(
         action.items() >= {"kind": "object-restore", "host": socket.gethostname(), "user": "alice", "count": 4}.items()
     )
     assert not any(b"payroll" in file.read_bytes() for file in hosts.root.glob("near/record/*/*"))
-    assert "covers only commands that were run on authorised backup hosts" in " ".join(hosts.type("report").out.split())
+    assert "Only commands on authorised hosts are audited" in " ".join(hosts.type("report").out.split())
 
 
 @pytest.mark.extended

@@ -110,7 +110,7 @@ def test_each_run_stores_one_batch_and_a_run_without_changes_none(day: Day) -> N
     day.hosts.timer()
     assert (len(day.batches()), len(day.batches("cp1"))) == (7, 3)
     assert day.at_risk() < timedelta(minutes=2)
-    assert "retained for at least 7 days" in day.hosts.must("status")
+    assert "kept for at least 7 days" in day.hosts.must("status")
     day.require_newest_state()
     day.require_every_revision()
     assert not day.hosts.backups(extra=True) and not day.hosts.alerts

@@ -49,8 +49,9 @@ def is_accepted_elsewhere(kept: KeptBackup, accepted: Iterable[Acceptance], max_
     """
     since, until = kept.since.timestamp(), kept.until.timestamp()
     alike = sorted((one for one in accepted if one.is_deletion == kept.is_deletion), key=lambda one: one.since)
-    # Backups take time, so the time intervals of two consecutive losses overlap slightly. An overlap therefore does not
-    # show that two losses are the same. Require the midpoint of the accepted loss to fall within this interval instead.
+    # Because a backup takes time, the intervals in which two consecutive data losses were detected can overlap
+    # slightly. An overlap therefore does not show that both are the same incident. Instead, require the middle of the
+    # acknowledged incident's interval to fall within this interval.
     if not kept.is_deletion:
         return any(since < (one.since + one.until) / 2 < until for one in alike)
     falls = [one.counts for one in alike if len(one.counts) == 2 and since < one.until and one.since < until]

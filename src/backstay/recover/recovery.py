@@ -1,11 +1,9 @@
 """Runs, resumes and rolls back recovery plans on this host. Each step is recorded in a journal, and `states` defines
 the state transitions.
 
-This module is called by the CLI. Only one plan runs at a time: a lock excludes other processes, and a new plan is
-rejected while an earlier one is unfinished.
-
-A host on standby has moved its static pod manifests aside and is waiting for its next plan. That plan takes over
-responsibility for the moved manifests.
+Only one plan runs at a time: a lock excludes other processes, and a new plan is rejected while an earlier one is
+unfinished. A host on standby has moved its static pod manifests aside and is waiting for its next plan, which takes
+over responsibility for the moved manifests.
 """
 
 import contextlib

@@ -62,7 +62,7 @@ class Etcd:
         happens on the first start.
         """
 
-    # --- its address and data ---
+    # --- address and data -------
 
     @property
     def data_dir(self) -> Path:

@@ -260,7 +260,7 @@ class Installation(UnitRunner):
             stopped.set()
             thread.join()
 
-    # --- etcd and the storages ---
+    # --- etcd and storage backends
 
     @property
     def folders(self) -> tuple[Path, Path]:

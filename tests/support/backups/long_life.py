@@ -177,7 +177,7 @@ class Life:
         else:
             self._good_day(host, [])
 
-    # --- troubles ---
+    # --- problems ---
 
     def host_is_off(self, host: Installation) -> None:
         host.stop_archive()
@@ -245,7 +245,7 @@ class Life:
         host.has_archive_stopped = False
         self._good_day(host, ["Continuous archiving for etcd has resumed"])
 
-    # --- what must be true ---
+    # --- assertions ----------
 
     @contextmanager
     def _bad_days(self, host: Installation, days: int, finding: str) -> Iterator[None]:

@@ -141,7 +141,7 @@ class EtcdProcess:
         self._process: subprocess.Popen[bytes] | None = None
         self._log_start = 0
 
-    # --- where it is ---
+    # --- location ------
 
     @property
     def endpoint(self) -> str:
@@ -173,7 +173,7 @@ class EtcdProcess:
         """Whether the process is running."""
         return self._process is not None and self._process.poll() is None
 
-    # --- its life ---
+    # --- lifecycle --
 
     def start(self, *, seconds: float = START_SECONDS) -> Self:
         """Start the process and wait until it is ready."""
@@ -274,7 +274,7 @@ class EtcdProcess:
     ) -> None:
         self.stop()
 
-    # --- talking to it ---
+    # --- client access ---
 
     def etcdctl(
         self, *arguments: str, input: str | bytes | None = None, check: bool = True

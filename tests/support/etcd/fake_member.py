@@ -100,7 +100,7 @@ class FakeMember:
         self._over.set()
         self._server.stop(None).wait()
 
-    # --- what it answers ---
+    # --- responses ---------
 
     def _header(self) -> rpc.ResponseHeader:
         return rpc.ResponseHeader(

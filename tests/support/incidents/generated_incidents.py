@@ -105,7 +105,7 @@ class Site:
         return next((each.member_id for each in members if self.subject.plane.peer_url in each.peer_urls), None)
 
 
-# --- Histories: what backstay's own commands did before -----------------------------------------------------------------------
+# --- Earlier backstay commands --------------------------------------------------------------------------------------
 
 
 def _save(site: Site) -> None:
@@ -383,7 +383,7 @@ cases that it produces.
 """
 
 
-# --- Probes that get no answer on the subject ---------------------------------------------------------------------------------
+# --- Faults that make a probe fail ----------------------------------------------------------------------------------
 
 PROBES = (
     "client-port-refused", "peer-port-refused", "log-unreadable", "systemctl-fails",

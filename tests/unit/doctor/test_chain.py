@@ -179,9 +179,9 @@ def test_the_screen_shows_each_broken_link_and_how_a_process_has_ended() -> None
     lines = as_text(of, said(of), None, verbose=False).splitlines()
     names = ("kubectl", "API server", "quorum", "member", "etcd", "host")
     assert [line for line in lines if line.startswith("       ") and line.partition(":")[0].strip() in names] == [
-        "       kubectl:    it times out",
-        "       API server: the etcd check in /readyz is failing",
-        "       etcd:       down; 7 restarts; panic: something new",
+        "       kubectl:     it times out",
+        "       API server:  the etcd check in /readyz is failing",
+        "       etcd:        down; 7 restarts; panic: something new",
     ]
 
 

@@ -19,7 +19,7 @@ KEY_CHANGE = "key-change"
 RECIPIENT = "recipient"
 HOST = "host"
 UNENCRYPTED = "unencrypted"
-COVERAGE = "The audit log covers only commands that were run on authorised backup hosts."
+COVERAGE = "Only commands on authorised hosts are audited."
 
 
 class Reader(NamedTuple):

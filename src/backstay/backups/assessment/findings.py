@@ -33,13 +33,12 @@ def describe(assessment: Assessment, secrets: int = 0) -> str:
     if set(assessment) == {Answer.UNKNOWN}:
         return "keys and certificates not checked"
     current = {Answer.YES: "current at backup time", Answer.NO: "may be missing recent writes"}
+    decrypted = f" ({secrets} {plural(secrets, 'Secret', 'Secrets')} decrypted)" if secrets else ""
     readable = {
-        Answer.YES: "readable",
+        Answer.YES: f"readable{decrypted}",
         Answer.NO: "contains values that cannot be decrypted",
         Answer.ELSEWHERE: "requires an externally stored encryption key",
     }
-    if secrets:
-        readable[Answer.YES] = f"readable ({secrets} {plural(secrets, 'Secret', 'Secrets')} decrypted)"
     complete = {
         Answer.YES: "includes certificates and configuration",
         Answer.NO: "is missing a required file",
@@ -48,6 +47,8 @@ def describe(assessment: Assessment, secrets: int = 0) -> str:
     is_current, is_readable, is_complete = assessment
     checks = ((readable, is_readable), (current, is_current), (complete, is_complete))
     qualities = enumerated(texts[answer] for texts, answer in checks[:2] if answer is Answer.YES)
+    if is_readable is Answer.YES and is_current is Answer.YES:
+        qualities = f"verified{decrypted}"
     passed = "; ".join(filter(None, (qualities, complete[Answer.YES] if is_complete is Answer.YES else "")))
     caveats = enumerated(texts[answer] for texts, answer in checks if answer in texts and answer is not Answer.YES)
     return ", but ".join(filter(None, (passed, caveats)))

@@ -260,7 +260,7 @@ def _next_backup(cluster: ClusterStatus) -> str:
 
 def _kept_changes(cluster: ClusterStatus, kept: timedelta) -> Iterator[tuple[str, str]]:
     if cluster.archived is not None and _loss(cluster) is None:
-        yield "Archive", f"covers changes up to {moment(cluster.archived)}; retained for at least {span_text(kept)}"
+        yield "Archive", f"covers changes up to {moment(cluster.archived)}; kept for at least {span_text(kept)}"
     for why, names in pauses(cluster.kept_changes).items():
         yield "Paused", f"changes are not being archived to {enumerated(names)}: {why}"
 

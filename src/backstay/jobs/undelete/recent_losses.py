@@ -45,11 +45,11 @@ class RecentLosses:
     def after(self, backup: Losses, scope: Scope, compare: Comparison, until: int | None = None) -> Iterator[Loss]:
         """Yield the objects that have been deleted or changed since `backup`, newest first.
 
-        `compare` is a callback that finds such objects by comparing a source with later data. `until` is the revision
-        of that later data, if known.
+        `compare` finds these objects by comparing an older state of the cluster with a newer one. `until` is the
+        revision of the newer state, if known.
 
-        If a deletion or change in the running etcd contradicts the backup, etcd must have been restored. Only etcd's
-        own history is then used.
+        If the history of the running etcd is inconsistent with the backup, etcd is assumed to have been restored, and
+        only etcd's own history is used.
         """
         if until is None and (live := self._contradicting(backup, scope)) is not None:
             own = Losses(live.objects, scope, is_recent=True)

@@ -43,7 +43,7 @@ class Scene:
         attempt has failed.
         """
 
-    # --- files and truth ---
+    # --- files and expected results
 
     def path(self, relative: str) -> Path:
         """Return the full path of a file on the learner's simulated host."""

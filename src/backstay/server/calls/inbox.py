@@ -368,7 +368,7 @@ class Inbox:
             )
         self._wake_sleepers()
 
-    # --- holding answers for the journal ---
+    # --- holding responses until they are durable
 
     def _give(self, act: Callable[[Any], None], argument: object) -> None:
         self._given.append((act, argument))

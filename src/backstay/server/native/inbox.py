@@ -197,7 +197,7 @@ class WireInbox(Inbox):
         self._handler.submitted()
         self._flush()
 
-    # --- holding answers for the journal ---
+    # --- holding responses until they are durable
 
     def _write(self, entries: Sequence[bytes]) -> None:
         if self._is_opened_here:

@@ -25,8 +25,8 @@ class SavedState:
     """The `--at` value that selects this restore point again, even after newer backups have been taken."""
     revision: int
     time: datetime | None
-    """The time that this restore point corresponds to. None for a revision in a backup's history, because the history
-    does not record timestamps.
+    """The time that this restore point corresponds to. None for a revision in a backup's history, unless the change
+    archive provides a time for it.
     """
     backup: str
     """The ID of the backup on which the restore point is based."""

@@ -64,7 +64,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: backup problem {{ $labels.code }}{{ with $labels.copy }} in repository {{ . }}{{ end }} has persisted for 15 minutes"
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: backups{{ with $labels.copy }} in repository {{ . }}{{ end }} have been unhealthy for 15 minutes (reason: {{ $labels.code }})"
           description: "Run `backstay status --cluster '{{ $labels.cluster }}'` for details and the recommended action."
           runbook_url: https://docs.example/backstay/guide/runbooks/#backstaytrouble
       - alert: BackstayEtcdTrouble
@@ -145,7 +145,7 @@ groups:
         expr: max by (cluster, config) (backstay_trouble{code=~"drill-overdue|deletion-overdue"})
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: restore tests or pruning of expired backups are overdue by several days"
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: repository maintenance (restore tests, pruning) is several days overdue"
           description: "Repository maintenance is not running. Run `backstay run --once --identity FILE` on the maintenance host."
           runbook_url: https://docs.example/backstay/guide/runbooks/#backstaynotmaintained
       - alert: BackstayRTOBreached
