@@ -16,11 +16,12 @@ _SELF_MANAGED = (InstallationKind.OPENSHIFT, InstallationKind.STATEFULSET)
 
 
 def missing_files(facts: Facts, expected: Mapping[str, UsableFile]) -> tuple[MissingFile, ...]:
-    """Return the `expected` manifests, certificates and keys that the control plane needs but that are missing or
-    empty.
+    """Return the `expected` files that the control plane needs but has lost: manifests that are missing or empty, and
+    certificates and keys that are missing or contain no complete PEM block.
 
     Files that no component references are omitted, because an operator may have removed them intentionally (a CA
     private key, for example). k3s, RKE2 and OpenShift are skipped because they generate these files themselves.
+    StatefulSets are also skipped.
     """
     if facts.discovery is None or facts.server is not None or facts.kind in _SELF_MANAGED or facts.unreadable:
         return ()

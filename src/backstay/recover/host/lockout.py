@@ -217,7 +217,9 @@ def replaced_keys(saved: Files, files: HostFiles) -> dict[str, str]:
 
 
 def kept_keys(saved: Files, files: HostFiles) -> list[str]:
-    """Return the backed-up CAs and signing keys in the cluster's PKI directory that are unchanged on the host."""
+    """Return the paths of the backed-up CAs and signing keys that the host still has and that share a directory with a
+    replaced one. The result is empty if none was replaced.
+    """
     replaced = replaced_keys(saved, files)
     directories = {path.rpartition("/")[0] for path in replaced}
     beside = (path for path in _cluster_keys(saved) if path.rpartition("/")[0] in directories)
