@@ -270,7 +270,7 @@ impl Wire {
     }
 
     /// Requests a notification when all writes up to the next `flush` are durable.
-    fn tell_when_durable(&self) {
+    fn notify_when_durable(&self) {
         self.add_output(Output::Durable);
     }
 
