@@ -29,7 +29,7 @@ SERVED = "address"
 """In this file below its root a scene names the address of what it serves; a page says `USUAL_ADDRESS`."""
 USUAL_ADDRESS = "127.0.0.1:2379"
 _NUMBERS = re.compile(r"\b[0-9a-f]*\d[0-9a-f]*\b|\d+")
-_LINK = re.compile(r"^ {7}(?=(?:kubectl|API server|quorum|member|etcd|host)  )", re.MULTILINE)
+_LINK = re.compile(r"^ {7}(?=(?:kubectl|API server|quorum|member|etcd|host):  )", re.MULTILINE)
 _WRAPPED = re.compile(r"^[A-Z ]{3,5}: .*(?:\n {7}\S.*)+", re.MULTILINE)
 _DATES = re.compile(rf"\b\d\d? (?:{'|'.join(MONTHS)})\b(?: \d{{4}}\b)?")
 _AROUND = "',;"

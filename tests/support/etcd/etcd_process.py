@@ -173,7 +173,7 @@ class EtcdProcess:
         """Whether the process is running."""
         return self._process is not None and self._process.poll() is None
 
-    # --- lifecycle --
+    # --- lifecycle ---
 
     def start(self, *, seconds: float = START_SECONDS) -> Self:
         """Start the process and wait until it is ready."""

@@ -96,7 +96,7 @@ class Calls(grpc.GenericRpcHandler):
             if not waiting.done():
                 waiting.set_result(SERVER_STOPPED)
 
-    # --- one response -
+    # --- one response ---
 
     async def _answer(self, op: Op, body: bytes | Status, context: Context, token: Token) -> bytes:
         traffic = self._traffic

@@ -86,7 +86,7 @@ class Gateway:
         else:
             exchange.respond(await self._answer(exchange, route))
 
-    # --- one response -
+    # --- one response ---
 
     async def _answer(self, exchange: Exchange, route: Route) -> Response:
         body = await self._request(exchange, route)
