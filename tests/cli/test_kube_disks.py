@@ -232,6 +232,7 @@ def test_a_role_that_is_only_needed_gives_its_rules_to_no_aggregated_role(
     assert restore(server, source, "-n", "shop", "-y") == 0
     found = server.find("clusterrole", "own")
     assert (found and found["metadata"]["labels"]) == labels
-    assert (
-        "clusterroles.rbac.authorization.k8s.io/own this role is restored only as a dependency" in said_by(capsys)
-    ) is ("monitoring" not in (labels or {}))
+    why = "this role's rules will not be aggregated" if found else "this role was selected only as a dependency"
+    assert (f"clusterroles.rbac.authorization.k8s.io/own {why}" in said_by(capsys)) is (
+        "monitoring" not in (labels or {})
+    )

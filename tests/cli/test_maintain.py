@@ -163,7 +163,7 @@ def test_a_drill_without_memory_blames_no_backup_and_stops_no_deletion(
     alert = host.alerts[0]
     assert "more memory" in alert["text"] and ("was killed" in alert["text"]) == (megabytes > 30)
     assert "drill-failed" not in host.findings()
-    assert set(host.subjects()) == {"Backups of etcd could not be tested"}
+    assert set(host.subjects()) == {"The restore test for etcd could not be run"}
     assert "more memory" in host.run("status", status=3, text=True).partition("NEXT:")[2].splitlines()[0]
 
 
@@ -178,7 +178,7 @@ def test_a_drill_that_times_out_blames_no_backup_and_stops_no_deletion(
     slow.chmod(0o755)
     assert host.nights(2, status=3)["maintenance"]["deleted"] == 1
     assert "[drill-aborted]" in host.alerts[0]["text"]
-    assert host.subjects() == ["Backups of etcd could not be tested"]
+    assert host.subjects() == ["The restore test for etcd could not be run"]
     host.nights(3, status=3)
     assert host.findings() == {"drill-overdue", "trouble-open"}
     assert "NEXT: check that this host has enough memory" in host.run("status", status=3, text=True)

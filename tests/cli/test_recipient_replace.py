@@ -235,7 +235,7 @@ def test_a_damaged_slot_of_the_new_kit_is_found_without_a_key_and_repaired(copie
 def test_a_switch_to_an_earlier_copy_does_not_bring_the_old_keys_back(copies: TwoCopies) -> None:
     (copies.root / "moved").mkdir()
     copies.hosts.must("copy", "far", copies.root / "moved")
-    assert "include near" in copies.replace("far").err
+    assert "to also apply it to near" in copies.replace("far").err
     copies.hosts.must("copy", "far", copies.root / "moved", "--switch")
     copies.hosts.must("run", "--once")  # nothing is due, but the archive needs a backup there
     assert copies.readable(copies.new_kit, "moved") == [True] * 3

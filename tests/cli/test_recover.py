@@ -105,11 +105,11 @@ def test_the_whole_story_on_the_command_line(
         plane.kubelet.go_on()
         assert recover(plane.root, "--from", taken, "--etcd", newest_peer.etcd, "--yes", "-v") == 0
         said = capsys.readouterr()
-        assert f"etcd on {MEMBER_NAME} does not serve.\n" in said.err
+        assert f"etcd on {MEMBER_NAME} is not serving requests.\n" in said.err
         summary = said.err.strip().split("\n\n")[-2]  # the phases follow it
         labels = [line.partition(":")[0] for line in summary.splitlines()]
         assert labels == ["Restores", "Data loss", "Restarts", "Old data"]
-        assert "Verified by: a drill with a real etcd" in said.out
+        assert "Verified by: a restore test with a real etcd" in said.out
         assert "\nLost: 1 revision, according to the old data" in said.out
         assert "/registry/pods/default/late" in said.out
         assert "systemctl restart kubelet" in said.out

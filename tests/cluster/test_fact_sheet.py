@@ -51,7 +51,7 @@ def test_after_kubeadm_reset_the_next_step_brings_the_host_back(host: Host, scen
         host.check("kubeadm reset --force")
         scenario.begin_repair()
         screen = doctor(host)
-        assert "etcd answers" not in screen
+        assert "etcd is accepting requests" not in " ".join(screen.split())
         assert next_in(screen).startswith("sudo backstay recover"), screen
         host.check(f"{next_in(screen)} --yes")
     assert created in scenario.after

@@ -78,7 +78,7 @@ def test_three_hosts_save_once_and_tell_once_and_the_command_needs_no_key(
     assert notice["state"] == "notice" and len(hosts.backups(extra=True)) == 1
     for host in THREE:
         assert re.search(
-            r"DELETED: namespace production \(6 objects\).*\n.*is kept until", hosts.must("status", host=host)
+            r"DELETED: namespace production \(6 objects\).*\n.*can be restored until", hosts.must("status", host=host)
         )
     files = [file for file in hosts.root.glob("near/**/*") if file.is_file()]
     assert not any(b"production" in file.name.encode() + file.read_bytes() for file in files)

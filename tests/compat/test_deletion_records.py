@@ -91,7 +91,7 @@ def test_the_archive_has_the_last_state_and_three_hosts_know_that_without_a_back
     assert state in plan_recovery(hosts, etcd, "cp1")
     hosts.must("check", "near")
     (notice,) = hosts.alerts
-    assert "is kept until" in notice["text"] and not hosts.backups(extra=True)
+    assert "can be restored until" in notice["text"] and not hosts.backups(extra=True)
     hosts.paste(notice["text"], host="cp3")
     assert cluster.has(TODAY) and not hosts.listed()
 
@@ -311,7 +311,7 @@ def test_history_and_the_console_read_all_kept_days_and_name_the_period(hosts: T
     events, period = history("app", "-i", hosts.key)
     assert events == ["created", *["changed"] * 3] and period.endswith("up to the running etcd")
     assert history("brief", "-i", hosts.key)[0] == ["created", "changed", "deleted"]
-    assert all("other backups need --identity" in history(name)[1] for name in ("app", "brief"))
+    assert all("other backups require --identity" in history(name)[1] for name in ("app", "brief"))
 
     with hosts.console(hosts.key) as console:
         page = console.get("/etcd/object/configmaps/production/app").body

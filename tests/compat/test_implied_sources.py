@@ -85,7 +85,9 @@ def test_the_command_that_status_prints_works_without_the_certificates_of_etcd(s
     for line in (printed, "kube lost"):
         said = hosts.type(*shlex.split(line), *story.keys, host="laptop")
         assert (
-            said.status == 3 and "shop" in said.out and "the most recently backed-up data is used instead" in said.err
+            said.status == 3
+            and "shop" in said.out
+            and "the comparison uses the most recently backed-up data" in said.err
         ), said
         assert "kube restore" in said.out and "--missing-in" not in said.out
     assert hosts.type("kube", "lost", "--to", "live", *story.keys, host="laptop").status not in (0, 3)

@@ -69,7 +69,7 @@ def test_one_host_gets_the_key_from_any_backup_or_stops_nothing(
 
         host.near.rename(tmp_path / "away")
         assert host.run(*back) == errors.StartPrevented.kind.exit_status
-        assert "3 objects of secrets" in host.err
+        assert "3 objects of type secrets" in host.err
         assert plane.kubelet.process("kube-apiserver") == running
         (tmp_path / "away").rename(host.near)
 

@@ -275,7 +275,7 @@ def _describe_rest(deletion: MassDeletion, *, with_names: bool) -> str:
         )
     if not rest:
         return back
-    return f"{back}; still missing: {_listed([f'{count} {name}' for name, count in rest.most_common()])}"
+    return f"{back}; still missing: {_listed([f'{count} of the {name}' for name, count in rest.most_common()])}"
 
 
 def _main_namespaces(deletion: MassDeletion) -> Counter[str]:
