@@ -9,7 +9,7 @@ import os
 from base64 import b64encode
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from urllib.parse import quote, unquote, urlsplit
+from urllib.parse import SplitResult, quote, unquote, urlsplit
 
 from backstay import errors
 from backstay.durable import Disk, hold_file
@@ -70,24 +70,34 @@ def update_textfile(disk: Disk, path: Path, change: Callable[[str], str]) -> Non
     write_textfile(disk, path, change(text))
 
 
+def _split_url(address: str) -> SplitResult | None:
+    """Split an HTTP or HTTPS URL, or return None if it is invalid.
+
+    An unescaped `/`, `?` or `#` in a password makes the start of the password look like a port. The parser's error is
+    therefore discarded, and a URL with an `@` after the host is rejected.
+    """
+    try:
+        parts = urlsplit(address)
+        is_valid = parts.scheme in ("http", "https") and parts.hostname and parts.port != 0
+    except ValueError:
+        return None
+    return parts if is_valid and address.count("@") == parts.netloc.count("@") else None
+
+
 def push(address: str, groups: Iterable[tuple[str, str]], text: str, *, replace: bool = True) -> None:
     """Push metrics to a Pushgateway under the job `backstay` and the grouping labels `groups`.
 
     If `replace` is true, the group's other metrics are deleted. Credentials in `address` are never included in
     messages. Raises `MetricsUnsent` on failure.
     """
-    try:
-        parts = urlsplit(address)
-        host = parts.hostname or ""
-        port = parts.port
-    except ValueError as problem:
-        raise errors.MetricsUnsent("the Pushgateway URL is invalid", why=str(problem)) from problem
-    if parts.scheme not in ("http", "https") or not host:
+    parts = _split_url(address)
+    if parts is None:
         raise errors.MetricsUnsent(
             "the Pushgateway URL is invalid",
-            where=host,
-            why="the URL must have the form http://pushgateway:9091",
+            why="the URL must have the form http://pushgateway:9091; percent-encode any /, ? or # in a password",
         )
+    host = parts.hostname or ""
+    port = parts.port
     path = "".join(
         [
             parts.path.rstrip("/"),

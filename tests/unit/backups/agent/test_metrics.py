@@ -111,6 +111,13 @@ def test_a_push_that_fails_says_where_and_never_the_password(address: str) -> No
     assert "hunter2" not in f"{caught.value}{caught.value.__cause__}"
 
 
+@pytest.mark.parametrize("password", ["hunter2/x", "hunter2?x", "hunter2#x", "54321/x"])
+def test_a_password_with_an_unescaped_delimiter_is_rejected_without_being_quoted(password: str) -> None:
+    with pytest.raises(errors.MetricsUnsent, match="the Pushgateway URL is invalid") as caught:
+        push(f"http://127.0.0.1:{password}@127.0.0.1:1", [("cluster", "c")], "text\n")
+    assert password[:-2] not in f"{caught.value!r}{caught.value}{caught.value.__context__}"
+
+
 def test_a_gateway_that_refuses_is_quoted(gateway: Gateway) -> None:
     gateway.status = 400
     with pytest.raises(errors.BackstayError, match="400 said so"):
