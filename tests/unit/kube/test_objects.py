@@ -75,6 +75,8 @@ def test_a_selection_returns_exactly_the_named_objects(objects: Objects) -> None
         Choice(pods, None, "web"): ["pods default/web", "pods other/web"],
         Choice(objects.find("nodes")): ["nodes node-1"],
         Choice(objects.find("nodes"), "default"): ["nodes node-1"],
+        Choice(objects.find("nodes"), "default", "node-1"): ["nodes node-1"],
+        Choice(objects.find("nodes"), "default", "node"): [],
         Choice(None, ""): ["customresourcedefinitions.apiextensions.k8s.io widgets.shop.example.com", "nodes node-1"],
         Choice(None, "default", "web"): ["pods default/web", "podtemplates default/web", "services default/web"],
         Choice(objects.find("wd")): ["widgets.shop.example.com default/a"],

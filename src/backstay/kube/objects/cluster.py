@@ -403,10 +403,12 @@ def _fits(identity: Identity, choice: Choice) -> bool:
     resource, namespace, name = choice
     if resource is not None and (identity.resource != resource.resource or identity.group != resource.group):
         return False
+    if name is not None and identity.name != name:
+        return False
     if namespace is not None and identity.namespace != namespace:
         # A cluster-scoped resource matches any namespace filter.
         return resource is not None and not resource.namespaced and not identity.namespace
-    return name is None or identity.name == name
+    return True
 
 
 def open_objects(source: Source, settings: Settings | None = None) -> Objects:
