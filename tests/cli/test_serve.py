@@ -56,6 +56,13 @@ def listening() -> Iterator[int]:
         yield int(taken.getsockname()[1])
 
 
+def test_waiting_for_a_killed_server_says_that_it_has_stopped() -> None:
+    with Etcd() as etcd:
+        etcd.kill()
+        with pytest.raises(ValueError, match="has been stopped"):
+            etcd.wait()
+
+
 def test_serve_logs_like_etcd_and_exits_with_0_when_it_is_stopped() -> None:
     with Etcd(flags={"log-level": "info"}) as etcd:
         put(etcd, b"a", b"1")

@@ -141,6 +141,8 @@ class Etcd:
 
     def wait(self) -> int:
         """Wait for the child process to exit and return its exit status, which is -9 after SIGKILL."""
+        if self._serving is None:
+            raise ValueError("this etcd has been stopped or was never started, so there is no process to wait for")
         if not isinstance(self._serving, ChildServing):
             raise ValueError("this etcd runs in a thread and does not have an exit status; omit in_process=True")
         return self._serving.wait()

@@ -79,6 +79,8 @@ def _of_slashes(found: re.Match[str]) -> str:
     day/month/year date.
     """
     month, day, year = int(found[1]), int(found[2]), found[3]
+    if month > 12:
+        raise ValueError(f"{found[0]} is not a month/day/year date; use {year}-{day:02}-{month:02}")
     if day <= 12 and month != day:
         raise ValueError(f"{found[0]} is ambiguous; use {year}-{month:02}-{day:02} or {year}-{day:02}-{month:02}")
     return f"{year}-{month:02}-{day:02}"

@@ -29,6 +29,8 @@ def kubernetes_quantity(text: str) -> str:
     size = read_size(text)
     units = [
         (1, ""),
-        *((base**power, f"{_POWERS[power]}{end}") for base, end in ((1024, "i"), (1000, "")) for power in range(1, 6)),
+        *((1024**power, f"{_POWERS[power]}i") for power in range(1, 6)),
+        (1000, "k"),  # Kubernetes rejects `K`.
+        *((1000**power, _POWERS[power]) for power in range(2, 6)),
     ]
     return min((f"{size // unit}{suffix}" for unit, suffix in units if size % unit == 0), key=len) if size else "0"

@@ -15,6 +15,7 @@ from backstay.text.sizes import kubernetes_quantity, read_size
         ("1G", 10**9, "1G"),
         ("1.5 GiB", 3 << 29, "1536Mi"),
         ("16 GB", 16 * 10**9, "16G"),
+        ("500 kB", 500_000, "500k"),
         ("0", 0, "0"),
         ("7", 7, "7"),
     ],

@@ -57,7 +57,11 @@ def test_a_time_that_no_calendar_has_is_said(text: str) -> None:
 
 @pytest.mark.parametrize(
     ("text", "spelling"),
-    [("01/10/2026", "2026-01-10 or 2026-10-01"), ("2026-10-01 17:00 CEST", "2026-10-01 17:00\\+01:00")],
+    [
+        ("01/10/2026", "2026-01-10 or 2026-10-01"),
+        ("24/12/2026", "use 2026-12-24"),
+        ("2026-10-01 17:00 CEST", "2026-10-01 17:00\\+01:00"),
+    ],
 )
 def test_an_ambiguous_time_is_refused_with_the_right_spelling(text: str, spelling: str) -> None:
     with pytest.raises(ValueError, match=spelling):
