@@ -21,6 +21,16 @@ def points(bench: Bench, store: Store) -> Iterator[Row]:
     with bench.target("backing-up") as directory:
         directory.mkdir()
         places: dict[Program, Place] = {}
+
+        def to_file(program: Program) -> Measurement:
+            with bench.target("restored.db") as target:
+                return places[program].restore(target)
+
+        def to_directory(program: Program) -> Measurement:
+            with bench.target("restored") as target:
+                return places[program].restore(f"{target}/")
+
+        theirs = partial(restored_by_etcdutl, bench, store)
         with serving(bench, store, directory / "serving") as etcd:
 
             def first(program: Program) -> Measurement:
@@ -35,18 +45,11 @@ def points(bench: Bench, store: Store) -> Iterator[Row]:
 
             backups = {"backup, the first": first, "backup, nothing new": again}
             yield from bench.compare(store, backups, "etcdctl snapshot save", partial(saved_by_etcdctl, bench, etcd))
+            beside_etcd = {"restore, beside a running etcd": to_directory}
+            yield from bench.compare(store, beside_etcd, "etcdutl snapshot restore", theirs)
         remove(directory / "serving")
 
-        def to_file(program: Program) -> Measurement:
-            with bench.target("restored.db") as target:
-                return places[program].restore(target)
-
-        def to_directory(program: Program) -> Measurement:
-            with bench.target("restored") as target:
-                return places[program].restore(f"{target}/")
-
         restores = {"restore, to a file": to_file, "restore, to a data directory": to_directory}
-        theirs = partial(restored_by_etcdutl, bench, store)
         yield from bench.compare(store, restores, "etcdutl snapshot restore", theirs)
 
 

@@ -24,6 +24,7 @@ _HOLD = "hold add near latest --reason audit"
 _TAG = "tag near latest kept"
 _DELETE = "delete near kept --yes"
 _PKI = "pki init pki --hosts 127.0.0.1"
+_MAKE_HEALTH_CHECK_DUE = _python("import pathlib", "next(pathlib.Path('state').rglob('etcd-alert')).unlink()").line
 _UNHEALTHY = (0, 3, 4, 5)
 
 COMMANDS: dict[str, Row] = {
@@ -57,7 +58,8 @@ COMMANDS: dict[str, Row] = {
     "retention retire": Row("retention retire near --cluster old", ("backup near --from {old} --cluster old",)),
     "retention sweep": Row("retention sweep near"),
     "retention undelete": Row("retention undelete near --all --reason mistake", (_TAG, "backup", _DELETE)),
-    "run (idle)": Row("run --once"),
+    "run (idle)": Row("run --once", ("run --once",)),
+    "run (idle, with the periodic health check)": Row("run --once", ("run --once", _MAKE_HEALTH_CHECK_DUE)),
     "status": Row("status", statuses=_UNHEALTHY),
     "silence": Row("silence --for 2h --reason upgrade"),
     "report": Row("report", statuses=_UNHEALTHY),
