@@ -1,5 +1,5 @@
-//! Native code for the parts of backstay that run without Python's global interpreter lock (GIL). Each part has a
-//! slower, equivalent Python implementation.
+//! Native code for the performance-critical parts of backstay, many of which run without Python's global interpreter
+//! lock (GIL). Most parts have a slower, equivalent Python implementation.
 //!
 //! Only the `python` module depends on Python. The other modules are plain Rust and can be tested without an
 //! interpreter.

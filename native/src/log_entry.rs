@@ -1,5 +1,5 @@
 //! Encodes requests as WAL entries. Each entry is an `InternalRaftRequest` that contains an ID and one request. The
-//! Python implementation is in `store/engine/log_entry.py`.
+//! Python implementation is in `store/engine/log_entries.py`.
 
 use crate::protobuf::{bytes_field_length, varint_length, write_bytes_field, write_varint};
 

@@ -97,7 +97,7 @@ impl Search<'_> {
         Ok(found)
     }
 
-    /// Reads from offset `start` until `buffer` is full or the end of the file is reached.
+    /// Reads from offset `start` until `buffer` is full or the end of the searched data is reached.
     fn read<'b>(&self, buffer: &'b mut [u8], start: u64) -> io::Result<&'b [u8]> {
         let wanted = buffer.len().min((self.size - start) as usize);
         let mut done = 0;

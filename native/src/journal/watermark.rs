@@ -51,8 +51,8 @@ impl Watermark {
         self.failure.get()
     }
 
-    /// Registers a callback that runs on the journal thread whenever the `durable` watermark changes or the journal
-    /// fails. The callback must not block or register another callback.
+    /// Registers a callback that runs whenever the `durable` watermark changes or the journal fails, normally on the
+    /// journal thread. The callback must not block or register another callback.
     pub fn follow(&self, follower: impl Fn() + Send + Sync + 'static) {
         self.listeners().followers.push(Box::new(follower));
     }

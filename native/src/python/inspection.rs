@@ -34,7 +34,7 @@ impl StorePass {
     /// Starts scanning a file whose root bucket is at page `root` and whose compact revision is `compact`. Records
     /// newer than revision `until` are skipped. If `is_hashed` is set, `hash` is computed as well.
     #[staticmethod]
-    #[allow(clippy::too_many_arguments)] // The arguments are mostly plain numbers, and there is only one caller.
+    #[allow(clippy::too_many_arguments)] // The arguments are mostly plain numbers, and there are few callers.
     fn begin(
         py: Python<'_>,
         data: PyBuffer<u8>,

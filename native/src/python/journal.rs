@@ -57,7 +57,7 @@ impl Watermark {
     }
 }
 
-/// The WAL writer. See the Python class `NativeLogWriter` for type annotations and method documentation.
+/// The WAL writer. See the Python protocol `LogWriter` for type annotations and method documentation.
 #[pyclass(frozen, module = "backstay._native")]
 pub struct LogWriter {
     writer: Writer,

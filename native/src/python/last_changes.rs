@@ -59,8 +59,8 @@ impl LastChanges {
     }
 
     /// Returns two lists. The first contains the most recent changes in key order, as frames of approximately `size`
-    /// bytes in the format of `Rows.next_frame`. The second contains each deleted key with the revision of its last
-    /// deletion. Raises `MemoryError` if allocation fails.
+    /// bytes in the format of `RecordRows.next_frame`. The second contains each deleted key with the revision of its
+    /// last deletion. Raises `MemoryError` if allocation fails.
     fn finish<'py>(&mut self, py: Python<'py>, size: usize) -> PyResult<Finished<'py>> {
         let all = self.changes.take().into_iter();
         let mut changes: Vec<_> = all

@@ -5,8 +5,9 @@ use crate::record_leaves::{Leaves, Record};
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyList, PyTuple};
 
-/// Encodes records into leaf pages, starting at `rows[start]`, until the pages total `enough` bytes. Each row is a
-/// (packed revision, `KeyValue`) tuple. Only the page that contains the final row may be partially filled.
+/// Encodes records into leaf pages, starting at `rows[start]`, until the pages total `enough` bytes or `page_size / 16`
+/// rows have been read. Each row is a (packed revision, `KeyValue`) tuple. Only the page that contains the final row
+/// may be partially filled.
 ///
 /// Returns the pages, the first revision and page number of each page, and the index of the next row.
 #[pyfunction]

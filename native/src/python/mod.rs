@@ -35,8 +35,8 @@ mod tls;
 mod value_cipher;
 mod wire;
 
-/// Native code for the parts of backstay that run without the GIL. Access it through `backstay.runtime.native`, which
-/// checks whether the extension is available.
+/// Native code for the performance-critical parts of backstay, many of which run without the GIL. Access it through
+/// `backstay.runtime.native`, which checks whether the extension is available.
 #[pymodule]
 mod _native {
     #[pymodule_export]

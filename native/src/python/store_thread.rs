@@ -28,7 +28,8 @@ pub struct StoreThread {
 }
 
 impl StoreThread {
-    /// Makes `incoming` the current batch of calls and returns it as a list of Python tuples.
+    /// Makes `incoming` the current batch of calls and returns it as a list of Python tuples. Events for streams that
+    /// the handler no longer serves are dropped.
     pub fn take<'py>(
         &mut self,
         py: Python<'py>,

@@ -120,7 +120,7 @@ fn look_up<'py, Key>(
     Ok(found.into_iter().map(own).collect())
 }
 
-/// Prefetches `lines` cache lines starting at address `place`.
+/// Prefetches `lines` cache lines starting at address `place`. Has no effect on architectures other than x86-64.
 fn prefetch(place: *const ffi::PyObject, lines: usize) {
     #[cfg(target_arch = "x86_64")]
     for line in 0..lines {

@@ -274,7 +274,7 @@ impl Wire {
         self.add_output(Output::Durable);
     }
 
-    /// Returns the number of bytes queued on a stream, or 0 if the stream is unknown.
+    /// Returns the number of bytes queued on a stream, or 0 if the stream is unknown, closed or in pull mode.
     fn waiting(&self, stream: u64) -> usize {
         self.stream(stream).map_or(0, |stream| stream.waiting())
     }
@@ -294,7 +294,7 @@ impl Wire {
     }
 
     /// Switches a stream to pull mode, in which its messages are requested one at a time through notifications. Returns
-    /// `False` if the stream does not exist.
+    /// `False` if the stream is unknown, closed or already in pull mode.
     fn produce(&self, stream: u64) -> bool {
         let Some(stream) = produce(&self.shared, stream) else {
             return false;
@@ -325,8 +325,8 @@ impl Wire {
         self.shared.outbox.send(0, outputs);
     }
 
-    /// Closes all open streams. For each stream, the handler receives a cancel event and the client receives a "server
-    /// stopped" error.
+    /// Closes all open streams except those in pull mode. For each stream, the handler receives a cancel event and the
+    /// client receives a "server stopped" error.
     fn end_streams(&self) {
         let streams: Vec<_> = lock(&self.shared.streams).values().cloned().collect();
         for stream in streams.into_iter().filter(|stream| !stream.is_done()) {
@@ -430,7 +430,7 @@ impl Wire {
         lock(&self.store_thread).outputs.push(output);
     }
 
-    /// Returns the stream with the given number, unless the handler has already closed it.
+    /// Returns the stream with the given number, unless it has been closed or switched to pull mode.
     fn stream(&self, number: u64) -> Option<Arc<Stream>> {
         lock(&self.shared.streams)
             .get(&number)

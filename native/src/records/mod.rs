@@ -35,7 +35,8 @@ impl<'a> Source<'a> {
         part.get(start..).unwrap_or_default()
     }
 
-    /// Returns the bytes from `start` to `end`, or an empty slice if the range is out of bounds.
+    /// Returns the bytes from `start` to `end`, or an empty slice if the range does not lie entirely within `file` or
+    /// entirely within `tail`.
     pub fn piece(&self, start: usize, end: usize) -> &'a [u8] {
         end.checked_sub(start)
             .and_then(|size| self.from(start).get(..size))

@@ -68,7 +68,7 @@ pub struct Survey {
     pub records: u64,
     /// The number of tombstones.
     pub tombstones: u64,
-    /// The number of live user keys.
+    /// The number of live keys, including the empty key if `has_empty_key` is set.
     pub live: u64,
     /// Whether the live keys include the empty key, which a restore writes to bump the revision.
     pub has_empty_key: bool,

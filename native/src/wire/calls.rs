@@ -28,14 +28,14 @@ pub enum Request {
     Range(Range),
     /// A Put request, which is passed to Python as a tuple.
     Put(Put),
-    /// A request for any other method, as encoded protobuf. It comes with a call ID that Python can use to respond
-    /// later.
+    /// Any request that is not decoded in Rust, as encoded protobuf. It comes with a call ID that Python can use to
+    /// respond later.
     Raw(Bytes, u64),
 }
 
 impl Request {
-    /// Returns the call ID that Python can use to respond later. Returns `None` for Range and Put requests, which are
-    /// never deferred.
+    /// Returns the call ID that Python can use to respond later. Returns `None` for decoded Range and Put requests,
+    /// which are never deferred.
     pub fn number(&self) -> Option<u64> {
         if let Request::Raw(_, number) = self {
             Some(*number)

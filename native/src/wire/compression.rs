@@ -6,7 +6,7 @@ use bytes::Bytes;
 use flate2::bufread::GzDecoder;
 use std::io::Read;
 
-/// The only supported `grpc-encoding`.
+/// The only supported `grpc-encoding` other than `identity`.
 pub const GZIP: &[u8] = b"gzip";
 
 /// Decompresses a message. Fails if the result exceeds `limit` bytes.

@@ -113,7 +113,8 @@ pub fn is_one_message(data: &[u8], limit: usize) -> bool {
     })
 }
 
-/// Returns the size of the first message in `data`, including its prefix.
+/// Returns the size of the first message in `data`, including its prefix, or the length of `data` if the prefix is
+/// incomplete.
 pub fn first_size(data: &[u8]) -> usize {
     data.first_chunk()
         .map_or(data.len(), |head| PREFIX + length(head))

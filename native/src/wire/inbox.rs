@@ -44,7 +44,7 @@ pub enum Incoming {
         /// The information needed to deliver the response.
         waiting: Waiting,
     },
-    /// The client cancelled a call that Python had deferred.
+    /// A call that Python had deferred was cancelled by the client or reached its deadline.
     Left {
         /// The client's connection.
         conn: Arc<Connection>,
@@ -58,8 +58,8 @@ pub enum Incoming {
 }
 
 impl Incoming {
-    /// Returns `true` for a Put or a single-key Range. Handling longer calls on the network thread would delay its
-    /// responses to PINGs.
+    /// Returns `true` for a Put or a decoded single-key Range. Handling longer calls on the network thread would delay
+    /// its responses to PINGs.
     fn is_short(&self) -> bool {
         match self {
             Self::Call { request, .. } => match request {

@@ -6,7 +6,7 @@ use std::collections::{HashMap, HashSet};
 /// The call type of a gRPC method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// A unary Range call, whose request is passed to Python as a tuple.
+    /// A unary Range call, whose request is passed to Python as a tuple if `read_range` accepts it.
     Range,
     /// A unary Put call, whose request is passed to Python as a tuple.
     Put,

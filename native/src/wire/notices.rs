@@ -42,7 +42,8 @@ pub enum Notice {
         /// The reason the handshake failed.
         why: String,
     },
-    /// An HTTP/1.1 connection for Python to serve. The network thread forwards data between `socket` and the client.
+    /// An HTTP/1.1 connection, or a single non-gRPC HTTP/2 request, for Python to serve. The network thread forwards
+    /// data between `socket` and the client.
     Http1 {
         /// The connection ID.
         conn: u64,
@@ -53,7 +54,7 @@ pub enum Notice {
     },
     /// The server refused a connection because too many files are open.
     TooManyFiles,
-    /// The HTTP/1.1 connection with this ID was closed.
+    /// The connection with this ID, which was announced by `Http1`, has been closed.
     Http1Closed(u64),
     /// An event on a server reflection stream, which Python handles without accessing the database.
     Reflection(Event, Arc<Stream>, Bytes),

@@ -9,15 +9,17 @@ pub struct Options {
     pub highest_file: i32,
     /// The maximum size of a client message in bytes.
     pub message_bytes: usize,
-    /// The maximum `limit` for which a Range request is passed to Python as a tuple.
+    /// The maximum `limit` for which a Range request that lists several keys is passed to Python as a tuple.
     pub longest_range: i64,
     /// The maximum number of open streams per connection (`SETTINGS_MAX_CONCURRENT_STREAMS`).
     pub streams: u32,
     /// The maximum size of a request's header list (`SETTINGS_MAX_HEADER_LIST_SIZE`).
     pub header_bytes: u32,
-    /// The maximum number of calls waiting for the database or the journal. Further calls are rejected.
+    /// The maximum number of calls and stream messages waiting for the database or the journal. Further calls are
+    /// rejected.
     pub waiting_calls: usize,
-    /// The maximum total size of waiting calls in bytes. Further calls are rejected.
+    /// The maximum total size of waiting calls and stream messages in bytes. Further calls are rejected. Incomplete
+    /// requests have a separate memory budget of the same size.
     pub waiting_bytes: usize,
     /// The maximum number of unsent bytes on a stream before the server stops reading messages from that stream.
     pub unread_bytes: usize,

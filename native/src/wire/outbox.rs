@@ -39,13 +39,13 @@ pub enum Output {
     Durable,
 }
 
-/// The output that Python produced between two calls to `flush`.
+/// A group of output items, usually those that Python produced between two calls to `flush`.
 #[derive(Debug)]
 pub struct Batch {
     /// The number of the WAL write (journal submission) that must be on disk before this batch is sent, or 0 if the
     /// batch need not wait.
     after: u64,
-    /// The time at which Python called `flush`.
+    /// The time at which the batch was queued.
     pub since: Instant,
     /// The output items in the batch.
     pub outputs: Vec<Output>,
@@ -94,7 +94,8 @@ impl Outbox {
         self.journal.has_failed()
     }
 
-    /// Returns the batches that are ready to send, in order. Batches that are still waiting for the journal remain in
+    /// Returns the batches that are ready to send: first the batches that need not wait, then the batches whose writes
+    /// have become durable, each in their original order. Batches that are still waiting for the journal remain in
     /// `held`.
     pub fn released(&self, held: &mut VecDeque<Batch>) -> Vec<Batch> {
         let mut released = Vec::new();

@@ -14,11 +14,12 @@ pub struct Status {
 impl Status {
     /// The call succeeded.
     pub const OK: Status = Status::fixed(0, "");
-    /// The client cancelled the call.
+    /// The call was cancelled, usually by the client.
     pub const CANCELLED: Status = Status::fixed(1, "");
     /// The client's deadline has passed.
     pub const DEADLINE_EXCEEDED: Status = Status::fixed(4, "context deadline exceeded");
-    /// The limit on the number or total size of pending calls has been reached.
+    /// A limit on the number or total size of pending calls or incomplete requests has been reached, or a postponed
+    /// call has waited too long.
     pub const TOO_MANY_REQUESTS: Status = Status::fixed(2, "etcdserver: too many requests");
     /// The server is shutting down. Client libraries retry on the next endpoint.
     pub const SERVER_STOPPED: Status = Status::fixed(14, "etcdserver: server stopped");

@@ -79,7 +79,7 @@ pub fn produce(shared: &Shared, number: u64) -> Option<Arc<Stream>> {
     Some(stream.clone())
 }
 
-/// Removes a stream after its final frame has been written or the client has cancelled it.
+/// Removes a stream after its final frame has been written or it has been cancelled or reset.
 pub fn close(shared: &Shared, stream: &Stream, status: &Status) {
     if lock(&shared.streams).remove(&stream.number).is_none() {
         return;

@@ -134,8 +134,8 @@ fn provider(suites: &[String]) -> Result<CryptoProvider, TlsFailure> {
     Ok(provider)
 }
 
-/// Checks whether `name` identifies the cipher suite. The hash suffix is optional because two suites also have a legacy
-/// name without it.
+/// Checks whether `name` identifies the cipher suite. The `_SHA256` suffix is optional because two suites also have a
+/// legacy name without it.
 fn is_called(suite: &SupportedCipherSuite, name: &str) -> bool {
     let known = format!("{:?}", suite.suite());
     known == name || known.strip_suffix("_SHA256") == Some(name)

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 /// The number of gRPC status codes.
 pub const STATUSES: usize = 17;
-/// The maximum number of distinct client versions to track. The limit is needed because clients can send arbitrary
-/// version strings.
+/// The maximum number of distinct client versions to track, counted separately for streaming and unary calls. The limit
+/// is needed because clients can send arbitrary version strings.
 const VERSIONS: usize = 50;
 /// The length in bytes to which client version strings are truncated.
 const LONGEST_VERSION: usize = 32;

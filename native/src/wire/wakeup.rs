@@ -31,7 +31,8 @@ impl Wakeup {
         let _ = (&self.far).write(&[1]);
     }
 
-    /// Resets the descriptor's readiness. Call this before reading the queue so that items added later are not missed.
+    /// Resets the descriptor's readiness by consuming up to 64 pending signals. Call this before reading the queue so
+    /// that items added later are not missed.
     pub fn clear(&self) {
         let _ = (&self.near).read(&mut [0; 64]);
     }

@@ -1,8 +1,8 @@
 """A blob store driver for Azure Blob Storage and the Azurite emulator, built on obstore (see `object_store`).
 
-Credentials are tried in this order: connection string, account key, shared access signature, service principal secret,
-the pod's federated token (workload identity), and finally the machine's managed identity. The environment variables are
-the same as for the Azure CLI and SDKs:
+Credentials are tried in this order: account key, shared access signature, service principal secret, the pod's federated
+token (workload identity), and finally the machine's managed identity. A key or signature in the connection string
+overrides the corresponding variable. The environment variables are the same as for the Azure CLI and SDKs:
 
     AZURE_STORAGE_CONNECTION_STRING
     AZURE_STORAGE_ACCOUNT (or AZURE_STORAGE_ACCOUNT_NAME, or ?account= in the location)

@@ -1,8 +1,7 @@
 """Test which features a blob store actually supports, because servers that implement the same API behave differently.
 
 For example, three of the five S3-compatible servers tested overwrote an existing object despite a conditional write.
-`probe` writes one small object under a new name and then deletes it. It is called by `init`, `doctor` and
-`snapshot rotate`.
+`probe` writes one small object under a new name and then deletes it. It is called when a repository is initialised.
 """
 
 import os

@@ -232,7 +232,7 @@ class VersionedStore(Protocol):
 
 
 def older_versions_of(store: BlobStore) -> Sequence[BlobStore] | None:
-    """Return views of the old object versions in `store`, or an empty tuple if the driver does not support versioning."""
+    """Return the result of `store.older_versions()`, or an empty tuple if the driver does not support versioning."""
     return store.older_versions() if isinstance(store, VersionedStore) else ()
 
 

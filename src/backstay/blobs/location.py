@@ -221,7 +221,7 @@ def _open_s3(where: Location, environment: Mapping[str, str]) -> ObjectBlobStore
     mode = parameters.get("lock", "governance").lower()
     if mode not in MODES:
         raise invalid("`lock` must be `governance` or `compliance`")
-    # AWS requires virtual-hosted-style requests, but a bucket name that contains a dot would not match AWS's TLS
+    # AWS prefers virtual-hosted-style requests, but a bucket name that contains a dot would not match AWS's TLS
     # certificate.
     path_style = switch(parameters, "path-style", default=bool(endpoint) or "." in where.host)
     return S3BlobStore(

@@ -1,6 +1,6 @@
 """Build the command tree, run a command line and handle all errors.
 
-`run` is called by `__main__.main` and by tests. It is one of the four places that catch all exceptions. Command modules
+`run` is called by `__main__.main` and by tests. It is one of the few places that catch all exceptions. Command modules
 must not be imported here, so that `backstay --help` stays fast.
 """
 

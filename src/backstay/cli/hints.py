@@ -30,8 +30,8 @@ _HARMFUL = re.compile(
     r"--(?:yes|force.*|apply|fix|now|blind|replace|remove.*|purge|prune|compact|rollback|undo|without-doubtful|"
     r"into-other-cluster|plaintext|show-secrets|insecure.*|unsafe.*|allow.*|skip.*)"
 )
-"""Commands and options that destroy data or disable a safeguard. They are never suggested as corrections, because the
-suggestion could be wrong.
+"""Commands and options that are risky, for example because they destroy data or disable a safeguard. They are never
+suggested as corrections, because the suggestion could be wrong.
 """
 _OF_COMMANDS = ("--config", "-c", "--cluster", "--once", "--dry-run", "--identity", "-i", "--state-dir")
 """Options that many subcommands accept but the top-level `backstay` command does not."""

@@ -51,8 +51,8 @@ class Changes[AnyStr: (bytes, str)](Iterator[Change[AnyStr]]):
         if self._buffer is None:
             start = self._since or self._client.kv.range(self._bounds[0], count_only=True).header.revision + 1
             self._buffer = _Buffer(self._client, self._bounds, start)
-            # Wait until the watch is established. From then on, etcd cannot compact a revision before the watch has
-            # received it.
+            # Wait until the watch is established, so that a compaction right after this call cannot remove its start
+            # revision.
             if not self._since:
                 self._buffer.stands.wait(self._client.options.command_timeout_seconds)
         elif self._buffer.process != os.getpid():

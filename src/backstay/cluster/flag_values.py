@@ -154,7 +154,9 @@ def in_membership(etcd: Installation, addresses: frozenset[str]) -> Mistake | No
 
 
 def in_joining(etcd: Installation) -> Mistake | None:
-    """Return a `Mistake` if a new member is configured to join an existing cluster but no other member is listed."""
+    """Return a `Mistake` if a new member is configured to join an existing cluster, but neither lists another member
+    nor uses discovery.
+    """
     has_others = any(name != etcd.name for name, _ in initial_cluster(etcd.flags))
     if (
         etcd.flags.get("initial-cluster-state") != "existing"

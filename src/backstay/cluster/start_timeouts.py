@@ -45,9 +45,7 @@ def newest_write(directory: Path) -> int:
     is replicating.
     """
     newest = 0
-    for parent, folders, files in os.walk(
-        directory
-    ):  # Unlike `Path.rglob`, `os.walk` skips directories that have disappeared.
+    for parent, folders, files in os.walk(directory):  # `os.walk` skips directories that have disappeared.
         for name in (*folders, *files):
             with contextlib.suppress(OSError):
                 newest = max(newest, Path(parent, name).stat().st_mtime_ns)

@@ -3,7 +3,7 @@
 
 `model` declares the settings. `parser` and `sections` parse the file and report all errors at once. `search_path`
 locates the file, and `objectives` collects a cluster's backup objectives. Environment variables are passed in by
-callers. The file never contains secrets.
+callers. The file has no settings for passwords or the contents of private keys.
 """
 
 lazy from backstay.config.parser import load

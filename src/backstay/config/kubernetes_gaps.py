@@ -18,8 +18,8 @@ certificates. The name is empty for Talos, which has no layout.
 
 
 def kubernetes_gaps(cluster: Cluster) -> list[str]:
-    """Return a warning if a Kubernetes cluster's backups would not include the control-plane files, and another if
-    changes between backups are not archived.
+    """Return a warning if a Kubernetes cluster's control-plane files are neither backed up nor stored elsewhere, and
+    another if changes between backups are not archived.
     """
     files = [file for file in (cluster.cacert, cluster.cert) if file is not None]
     layouts = [

@@ -334,6 +334,6 @@ def not_a_table(section: str, name: str, entry: object) -> Wrong:
     hint = f"start the table with the header [{section}.{name}]"
     if section == "repositories" and isinstance(entry, str) and "/" in entry:
         hint += " and set location = ... under it"
-    # Do not quote the value, because it may contain a password.
+    # Do not quote a value that contains `@`, because it may include a password.
     what = "the value" if isinstance(entry, str) and "@" in entry else shown(entry)
     return Wrong(f"{what} is not a table", f"a table [{section}.NAME]", hint)

@@ -1,7 +1,7 @@
 """Computes the geometry of the console's charts: the ruler, the backup timeline and the treemap on the size page.
 
 Positions are percentages, so a chart scales with the page while its text does not. All tick marks form a single SVG
-path in a 1000-unit-wide view, so a thousand backups take only a few kilobytes.
+path in a 1000-unit-wide view, so a thousand backups take only about 10 kB.
 """
 
 from collections.abc import Iterable, Iterator, Sequence

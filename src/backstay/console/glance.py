@@ -39,7 +39,9 @@ class Verdict(NamedTuple):
 
 
 class Notice(NamedTuple):
-    """A notice about an event. `between` identifies the backups before and after the event, if the repository contains them."""
+    """A notice about an event. `between` holds the URL parameters of the related comparison, or is empty if there is
+    nothing to compare.
+    """
 
     title: str
     details: str

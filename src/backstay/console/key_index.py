@@ -20,7 +20,7 @@ _AT_ONCE = 512
 
 
 class Folder(NamedTuple):
-    """The keys directly inside one directory, as the half-open row range from `first` to `end`."""
+    """A run of adjacent keys that are directly inside one directory, as the half-open row range from `first` to `end`."""
 
     path: bytes
     first: int
@@ -29,7 +29,7 @@ class Folder(NamedTuple):
 
     @property
     def keys(self) -> int:
-        """The number of keys in the directory."""
+        """The number of keys in the row range."""
         return self.end - self.first
 
 

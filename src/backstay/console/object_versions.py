@@ -20,7 +20,7 @@ _LAST = re.compile(r'\["([^"]+)"\]$|\.([^.\[\]]+(?:\[[^\]]*\])?)$')
 _MOST_FIELDS = 3
 _LONGEST = 60
 _CONTEXT = 12
-"""The number of unchanged characters that are shown before a change."""
+"""The usual number of unchanged characters that are shown before a change."""
 _HIDDEN = "<redacted"
 """The prefix of a redacted Secret value."""
 _QUIET = ("status", "metadata.generation", "metadata.resourceVersion")
@@ -55,7 +55,9 @@ class Version(NamedTuple):
     more: int
     show: str
     compare: str
-    """The URL of the diff against the previous version; empty for the first version."""
+    """The URL of the diff against the previous version; empty for the first version, a deletion and the version after a
+    deletion.
+    """
     is_here: bool
     is_quiet: bool
     updates: int = 1

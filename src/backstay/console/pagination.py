@@ -23,7 +23,7 @@ ROWS = 100
 BYTES, LAST_WRITE = "Bytes", "Last write"
 _LARGEST_FIRST = (BYTES, LAST_WRITE, "Restarts", "Versions")
 _ON_PHONES = ("Status", "Age", "Value")
-"""The columns that are shown in a narrow window, in addition to the first two."""
+"""Columns that remain visible in a narrow window, whatever their position."""
 
 
 class Title(NamedTuple):

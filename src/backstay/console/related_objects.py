@@ -74,7 +74,7 @@ def events_of(visit: Visit, identity: Identity, moment: Moment) -> str:
 
 
 def _selector(identity: Identity, item: JsonObject) -> str:
-    """Return the pod selector of a workload or Service, or an empty string for other objects."""
+    """Return the pod selector of a workload, Service or PodDisruptionBudget, or an empty string for other objects."""
     selector = mapping(item, "spec", "selector")
     if not identity.group and identity.resource in ("services", "replicationcontrollers"):
         return selector_text({"matchLabels": selector})

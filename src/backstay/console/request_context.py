@@ -39,7 +39,7 @@ class RedirectRequired(Exception):
 
 class Moment(NamedTuple):
     """A point in time selected by the user. `at` is the value for `--at`, and is empty if the source is not a
-    repository.
+    repository. It is `LIVE` for the running etcd in a comparison with another source.
 
     A `revision` of 0 means the latest revision of the source or backup.
     """
@@ -389,7 +389,9 @@ class Visit:
 
     @property
     def permanent(self) -> str:
-        """A permalink to this page if the request implicitly refers to the latest state; otherwise an empty string."""
+        """A permalink to this page if the request implicitly refers to the latest state of a repository; otherwise an
+        empty string.
+        """
         is_newest = self.dataset.is_repository and not (self.given("at") or self.given("from"))
         return self.here(at=self.moment.at, rev=self.moment.revision) if is_newest else ""
 

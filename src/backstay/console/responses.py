@@ -15,7 +15,7 @@ class Options(NamedTuple):
     source: Words = ()
     """Options that apply only to commands with a SOURCE argument, such as the etcd endpoints."""
     kube: Words = ()
-    """Options that apply only to `kube` subcommands."""
+    """Options for `kube` subcommands. Of these, `--encryption-config` also applies to `restore-keys`."""
 
     def of(self, command: Words) -> Words:
         """Return the options that apply to `command`."""

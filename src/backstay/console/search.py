@@ -162,7 +162,7 @@ class Search(NamedTuple):
         return Counter(self.state.identity(row)._replace(name="") for row in rows)
 
     def _deleted(self) -> Sequence[Identity]:
-        """Return the deleted objects with matching names that are still in the source's revision history."""
+        """Return up to `_MOST_DELETED` deleted objects with matching names that are still in the source's revision history."""
         objects, question = self.state.objects, self.question
         gone = (
             objects.layout.identify(key.key) for key in deleted_keys(objects.source, Selection(), objects.settings.at)

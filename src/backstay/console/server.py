@@ -174,7 +174,7 @@ class Console:
         return any(user in self.browser_users for user in users)
 
     async def _answer(self, request: Request) -> Answer:
-        """Return the requested page, or a loading page that repeats the request if the page is not ready within `WAIT_SECONDS`."""
+        """Return the requested page, or a loading page that repeats the request if the page is not ready in time."""
         target = without(request, TOKEN)
         future, timeout = self._waiting.pop(target, None), _AGAIN_SECONDS
         if future is None:

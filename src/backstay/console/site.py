@@ -229,7 +229,9 @@ class Site:
             return dataset.source != failed
 
     def newest(self, dataset: Dataset) -> SavedState:
-        """Return the state that commands read when `--at` is not given. Errors from `choose_state` are propagated."""
+        """Return the state that commands read when `--at` is not given. If that state cannot be read, fall back to the
+        latest backup, unless the cause is a missing private key.
+        """
         began = self.clock.monotonic()
         if dataset.newest is not None and began <= dataset.newest_until:
             return dataset.newest

@@ -216,9 +216,9 @@ class StateCache:
 
     def _is_outdated(self, state: State, dataset: Dataset, revision: int) -> bool:
         """Check whether a cached source must be reopened because its data may have changed. This happens if a file is
-        modified or a running etcd reaches a new revision.
+        modified, or if a running etcd reaches a new revision or has been open for more than `LIVE_SECONDS`.
 
-        A large source is not reopened until it has been open for more than `LIVE_SECONDS`.
+        A large source is never reopened sooner than that.
         """
         age = self._site.clock.monotonic() - state.opened_at
         if dataset.is_repository or (dataset.is_live and revision) or not (state.is_small or age > LIVE_SECONDS):

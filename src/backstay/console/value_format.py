@@ -66,7 +66,9 @@ def shortened(value: Value) -> Value:
 
 
 def preview(item: KeyValue, objects: Objects, *, show_secrets: bool) -> str:
-    """Return a one-line preview of a value. For a Kubernetes object, the preview is its kind and API version."""
+    """Return a one-line preview of a value. For a Kubernetes object that is not redacted, the preview is its kind and
+    API version.
+    """
     obj = objects.decode(item)
     if not show_secrets and redact(obj) is not obj:
         return HIDDEN

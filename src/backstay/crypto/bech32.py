@@ -1,8 +1,8 @@
 """Bech32 encoding of age keys: a prefix, five bits per character, and a checksum that detects typos.
 
-    AGE-SECRET-KEY-1 QYQSZQGPQYQSZQGPQYQSZQGPQYQSZQGPQYQSZQGPQYQSZQGPQYQSQ8S0Q2     32 bytes, all 01
+    AGE-SECRET-KEY-1 QYQSZQGPQYQSZQGPQYQSZQGPQYQSZQGPQYQSZQGPQYQSZQGPQYQSZ9K4CN     32 bytes, all 01
 
-Only identities (32 bytes with the prefix `age-secret-key-`) are supported. The encoding follows BIP 173, without the
+It is used only for identities (32 bytes with the prefix `age-secret-key-`). The encoding follows BIP 173, without the
 length limit.
 """
 

@@ -543,10 +543,10 @@ class AgentRun(BaseRun):
         self._alerts.sent_elsewhere = self._turns.alerts_of_others(self._clock.now())
 
     def _missed_since(self, now: datetime) -> datetime | None:
-        """Return the time of the previous backup if at least one scheduled backup has been missed since then, otherwise None."""
+        """Return the time of the previous backup if the time since then clearly exceeds the RPO, otherwise None."""
         last = self._previous_backup
         allowed = self._promise.rpo + self._promise.interval / 2
-        # Use the RPO that was configured at the time of the previous backup.
+        # Use the RPO that was configured at the time of the previous backup if it was longer.
         if self._verdict.earlier_rpo - self._promise.rpo >= timedelta(seconds=1):
             allowed = self._verdict.earlier_rpo * 1.5
         return last if last is not None and now - last > allowed else None

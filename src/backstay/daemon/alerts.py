@@ -220,7 +220,7 @@ class Alerts:
 
     def alert_backups(self, report: AgentReport, missed_since: datetime | None) -> None:
         """Send or resolve alerts about the outcome of the backups. `missed_since` is the time of the previous backup if
-        a scheduled backup has been missed since then.
+        the time since then clearly exceeds the RPO.
         """
         self.send(BREAKS, run_problems.of_breaks(report))
         is_reported = self.send(BACKUPS, run_problems.of_backups(report))
@@ -358,7 +358,8 @@ class Alerts:
 
     def _alarms(self, topic: Topic) -> dict[Receiver | None, Alarm]:
         """Return an `Alarm`, which sends alerts and stores their state, for each receiver. `status` reads the state of
-        the first `Alarm`, so one is returned even if no receivers are configured.
+        the first `Alarm`, so one is returned even if no receivers are configured. The result is empty if `is_silent`
+        was set.
         """
         if self._is_silent:
             return {}

@@ -258,8 +258,8 @@ class BaseRun(ABC):
 
     @contextmanager
     def _as_warning(self, introduction: str = "") -> Iterator[None]:
-        """Downgrade errors in the block to warnings. This is used for steps after the backups, which remain valid even
-        if the step fails.
+        """Downgrade errors in the block to warnings. This is used for auxiliary steps, because the backups remain valid
+        even if such a step fails.
         """
         try:
             yield

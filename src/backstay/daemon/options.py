@@ -58,5 +58,5 @@ class RunResult:
 
     @property
     def has_worked(self) -> bool:
-        """Whether any work was due in this run."""
+        """Whether any work was due in this run. This is always true for a maintenance run."""
         return not isinstance(self.report, AgentReport) or bool(self.report.due or self.report.extra)

@@ -287,7 +287,7 @@ class Facts:
     """The number of hosts that this command examines."""
     silent_mounts: tuple[Mount, ...] = ()
     blocked: Unknown | None = None
-    """Set if reading the host timed out, in which case no other facts are available."""
+    """Set if reading the host timed out, in which case only `now`, `root` and `silent_mounts` are available."""
 
     # etcd installation
     discovery: EtcdHost | None = None

@@ -66,7 +66,7 @@ def _state_of(link: Link, faults: Sequence[ProvenFault], facts: Facts) -> LinkSt
 def _why_broken(link: Link, faults: Sequence[ProvenFault], facts: Facts) -> str:
     """Describe how one layer, such as the API server or the etcd process, was seen to fail. The text gives the
     observation, not the conclusion that a diagnostic rule drew from it. Return an empty string if the layer has no
-    fault that blocks requests.
+    faults, or only risks that are not errors.
     """
     server = facts.api_server
     rules = [fault.rule for fault in faults]

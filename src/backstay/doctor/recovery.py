@@ -94,10 +94,10 @@ def before_recovery(refusal: Refusal) -> str:
 
 
 def _begins_recovery(command: Command) -> bool:
-    """Check whether `command` starts a recovery on this host.
+    """Check whether `command` starts or plans a recovery on this host.
 
-    The result is False for a `recover` command that only inspects the host, puts it on standby or finishes an earlier
-    recovery, because those operations do not need to start etcd.
+    The result is False for a `recover` command that only summarises the host's data, puts the host on standby or
+    finishes an earlier recovery, because those operations do not need to start etcd.
     """
     names = command.option_names
     only_stands_by = "--stand-by" in names and names.isdisjoint(("--from", "--gone"))
@@ -122,8 +122,8 @@ def _start_kubelet(facts: Facts) -> Advice | None:
 
 
 def _choose_data(own: MemberState, state: ClusterState, facts: Facts) -> Advice:
-    """Return the advice for a host that cannot be fixed by rejoining the cluster. The advice leaves it to `recover` to
-    choose a backup, because `doctor` has not compared the backups.
+    """Return the advice for a host that cannot be fixed by rejoining the cluster. The advice normally leaves it to
+    `recover` to choose a backup, because `doctor` has not compared the backups.
     """
     way, other = choose_member_recovery(state, [peer.name for peer in facts.peers])
     match way:

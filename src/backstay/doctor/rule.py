@@ -5,7 +5,7 @@ Advice takes one of four forms, none of which can cause harm if the diagnosis is
 
 * `Command`: a command that starts a service, a step documented by the distribution, or a backstay command that shows a
   plan and can be rolled back
-* `Repair`: changes that `doctor --fix` previews, applies, verifies and can undo
+* `Repair`: changes that `doctor --fix` previews, applies, verifies and can usually undo
 * `Decision`: something the operator must decide or do, with a read-only command
 * `Unknown`: a deciding fact that could not be determined
 """

@@ -143,8 +143,8 @@ def by_hand(facts: Facts, proof: Finding) -> Decision:
 
 
 def start_etcd(facts: Facts) -> Advice:
-    """Return the advice to start the service that runs etcd. If the service is already running or has failed, refer the
-    operator to its log instead.
+    """Return the advice to start the service that runs etcd. If the service is already running or has failed, the
+    advice is usually to check its log instead.
     """
     etcd, name = facts.installation, KUBELET if facts.is_pod else unit_of(facts)
     if etcd is not None and etcd.start_command:

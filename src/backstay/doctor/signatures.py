@@ -124,7 +124,9 @@ class Signature:
 
     @property
     def is_about_network(self) -> bool:
-        """Whether the message explains why members cannot connect to each other."""
+        """Whether the message may explain why members cannot connect to each other. This is assumed for every signature
+        that sets `beside`.
+        """
         return bool(self.beside) or self.proves in (
             NAME_UNRESOLVED,
             PROXY_BETWEEN_MEMBERS,
@@ -141,7 +143,9 @@ class Signature:
 
 
 def match(table: Iterable[Signature], line: str, facts: Facts) -> Signature | None:
-    """Return the first signature in `table` that matches `line` and applies to this host, or None."""
+    """Return the first signature in `table` that matches `line` and applies to this host, or None. Known harmless
+    warnings never match.
+    """
     text = normalized(line)
     if is_harmless(text):
         return None

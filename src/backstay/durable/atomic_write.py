@@ -1,6 +1,7 @@
 """Write files and directories atomically, so that they appear under their final name complete or not at all.
 
-If several processes write the same target concurrently, the first to finish succeeds and the others get an error.
+If several processes write the same target concurrently without `replaces`, the first to finish succeeds and the others
+get an error.
 """
 
 import contextlib

@@ -21,7 +21,7 @@ _LOSS = "so recently written files may be lost in a power failure"
 _PRIVATE = "enforce file permissions, so other users may be able to read the files that backstay writes there"
 _MOST_BUFFERS = 1000  # Must be below IOV_MAX (1024 on Linux and macOS).
 _PIECE_BYTES = 128 << 10
-"""The maximum size of a single write.
+"""The maximum size of a single `writev` call.
 
 Larger writes are up to one second per gigabyte slower, because Linux allocates larger blocks of memory for them and can
 rarely reuse recently freed pages.

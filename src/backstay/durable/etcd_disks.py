@@ -31,7 +31,7 @@ _VALID_SECONDS = 5
 
 
 def is_etcd_disk(target: Path | int) -> bool:
-    """Check whether a running etcd writes to the file system of `target`, which is a directory or a file descriptor."""
+    """Check whether a running etcd may be writing to the file system of `target`, which is a directory or a file descriptor."""
     devices = _devices(int(time.monotonic() / _VALID_SECONDS))
     mount = mount_of(target) if devices else None
     return mount is not None and (mount.device in devices or mount.file_system in _BORROWING)

@@ -47,7 +47,7 @@ def _thresholds(
     """Return the effective hard or soft eviction thresholds.
 
     A flag or configuration file replaces all thresholds of that kind, including those that it does not specify. Drop-in
-    files are merged instead.
+    files and files that set `mergeDefaultEvictionSettings` are merged instead.
     """
     if flag in settings.flags:
         return dict(re.findall(r"([^,<]+)<([^,]+)", settings.flags[flag]))

@@ -132,8 +132,8 @@ def not_mounted(point: str) -> tuple[str, str]:
 
 
 def share_mount_points(table: Path = FSTAB) -> frozenset[str]:
-    """Return the current and configured mount points of network shares. The shares are not accessed, because an
-    unreachable one would hang.
+    """Return the current and configured mount points of network shares and automounts. The shares are not accessed,
+    because an unreachable one would hang.
     """
     entries = (*read_mount_table(table), *read_mount_table(_MOUNTS))
     return frozenset(entry.point for entry in entries if entry.is_share or "automount" in entry.options)

@@ -73,8 +73,8 @@ WITH_CONFIG = frozenset(("config add", "config check", "config explain"))
 """The commands that accept `--config` but not `--state-dir`."""
 _ONLY_PRINTING = frozenset(("deploy dashboard", "deploy rules"))
 _COMPLETE_ALONE = frozenset(("backup", "config check", "hold list", "list", "recover", "run", "status"))
-"""The commands that can be run without arguments. Any other command that appears without arguments is treated as a
-mention rather than a suggestion.
+"""The commands that are complete suggestions even without arguments. Any other command except `doctor` is treated as a
+mention rather than a suggestion if it appears without arguments.
 """
 _NOT_OF_THIS_HOST = frozenset(("--help", "--help-all", "--hosts", "--statefulset"))
 _SELECT_ETCD = frozenset(("--help", "--help-all", "--statefulset", "--data-dir", "--snapshot", "--endpoints"))
@@ -132,7 +132,7 @@ class _Sudo(NamedTuple):
 
 
 class _Program(NamedTuple):
-    """A binary other than backstay that is run with sudo."""
+    """A binary other than backstay that is run with sudo, or a shell script."""
 
     name: str
 

@@ -19,7 +19,7 @@ def is_compacted(read_at: ReadAt, revision: int) -> bool:
 
 
 def find_compact_revision(read_at: ReadAt, newest: int) -> Revision:
-    """Find the compact revision by binary search, which takes about 30 reads."""
+    """Find the compact revision by binary search, which takes up to about 30 reads."""
     lowest = 1
     highest = newest
     while lowest < highest:

@@ -41,7 +41,7 @@ class BreakKind(Enum):
     @property
     def is_suspicion(self) -> bool:
         """Whether data loss is only suspected, because normal operation could produce the same evidence. A suspected
-        loss causes a backup to be retained, but has no other effect.
+        loss still causes a backup to be retained.
         """
         return self is BreakKind.KEYS_LOST
 

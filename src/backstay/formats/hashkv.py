@@ -136,7 +136,8 @@ def hash_kv(
     """Compute the HashKV of the records in `pages` at revision `at`. The caller must first validate the revision with
     `check_revision`.
 
-    The records are read twice. Memory use is one entry for each user key that has a record at or below `at`.
+    The records are normally read twice. Memory use is mainly one entry for each user key that has a record at or below
+    `at`.
 
     If `is_compacting` is set, return the hash that etcd stores while compacting at `at`. etcd's set of revisions to
     keep (`keep`) then also includes the tombstones at `at`, so the special case for an empty set does not apply.

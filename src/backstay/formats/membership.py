@@ -34,7 +34,9 @@ JsonObject = dict[str, object]
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """An etcd cluster member. `name` and `client_urls` are empty until the member has started for the first time."""
+    """An etcd cluster member. `client_urls` is empty until the member has started for the first time, as is `name` if
+    the member was added to a running cluster.
+    """
 
     id: MemberId
     peer_urls: tuple[str, ...]

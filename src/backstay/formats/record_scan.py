@@ -63,7 +63,9 @@ class KeyspaceTotals:
     `snapshot status` counts this key.
     """
     last_version_gap: int = 0
-    """The latest revision at which a key's version number skips ahead, or 0 if no version is missing."""
+    """The latest revision at which a key's version number skips ahead or a key is deleted twice in a row, or 0 if there
+    is no such gap.
+    """
 
     @property
     def key_count(self) -> int:

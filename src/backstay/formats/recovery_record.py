@@ -13,12 +13,14 @@ from typing import Any
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RecoveryRecord:
-    """A record of one recovery. The recovery restored `keys` keys as of `source_revision` and started a new cluster at
-    revision `raised_to`.
+    """A record of one recovery. The recovery restored the data as of `source_revision` and started a new cluster at
+    revision `raised_to`. `keys` is the number of restored keys, excluding events and keys with leases.
     """
 
     member: str
-    """The hexadecimal ID of the recovered cluster's first member. The ID is random, so it also identifies the recovery."""
+    """A random hexadecimal ID that identifies the recovery. It is also the ID of the recovered cluster's first member,
+    unless a distribution's own commands restored the data.
+    """
     source_revision: int
     raised_to: int
     keys: int = 0

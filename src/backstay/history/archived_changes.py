@@ -56,7 +56,9 @@ class ArchiveComparison:
         return _other_content(min(unknown)) if unknown else ""
 
     def _created_between(self, start: int, end: int) -> dict[int, set[int]]:
-        """Return the hashes of the keys created at compacted revisions in the range (`start`, `end`], grouped by revision."""
+        """Return the hashes of the existing keys that were created at compacted revisions in the range (`start`,
+        `end`], grouped by revision.
+        """
         found: dict[int, set[int]] = {}
         keys = self._state.keys
         end = min(end, self._state.compact_revision)

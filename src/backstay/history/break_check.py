@@ -284,7 +284,9 @@ class BreakCheck:
         return next((backup for backup in reversed(own) if continued(backup.fingerprint())), None)
 
     def _concurrent_backup(self, found: Compared) -> LastBackup | None:
-        """Return the backup that a concurrent process on this host has recorded in the meantime, if any."""
+        """Return the backup that a concurrent process on this host has recorded in the meantime, if any. If
+        `found.is_overtaken` is set, return the last recorded backup in any case.
+        """
         known = {backup.id for backup in found.memory.remembered}
         return next((last for last in self.host.read()[-1:] if found.is_overtaken or last.id not in known), None)
 

@@ -282,8 +282,8 @@ def _main_namespaces(deletion: MassDeletion) -> Counter[str]:
     """Return the namespaces that account for most of a mass deletion, with the number of deleted keys in each.
 
     If more than half of the deleted keys were in namespaces that were themselves deleted, return those namespaces.
-    Otherwise, return the one namespace that contained more than half of the keys. If there is none, the result is
-    empty.
+    Otherwise, return the one namespace that contained more than half of the keys. If there is none, or if
+    `deletion.has_objects` is false, the result is empty.
     """
     counts: Counter[str] = Counter()
     for group in (group for group in deletion.groups if group.namespace and deletion.has_objects):

@@ -1,7 +1,7 @@
 """Fingerprints, which are compact summaries of etcd's data at one revision, with a few numbers per record and per key.
 
-A fingerprint contains only hashes of the keys and values, so a host can keep it on its local disk. The host can then
-compare etcd with a backup even if it cannot decrypt that backup.
+Apart from the names of resources and namespaces, a fingerprint contains only hashes of the keys and values, so a host
+can keep it on its local disk. The host can then compare etcd with a backup even if it cannot decrypt that backup.
 """
 
 import hashlib
@@ -63,8 +63,9 @@ _NEVER_COUNTED = re.compile(
 )
 _ROLLOUTS = ("replicasets", "controllerrevisions")
 _ALSO_OF_USERS = frozenset(("clusterroles", "clusterrolebindings", "priorityclasses", "roles", "rolebindings"))
-"""Resource types whose objects are created by both users and the control plane. They are excluded from key counts. They
-are still tracked after a deletion, because the objects that users created are not recreated automatically.
+"""Resource types whose objects are created by both users and the control plane. Objects of these types that are
+classified as built-in are excluded from key counts. They are still tracked after a deletion, because the objects that
+users created are not recreated automatically.
 """
 MOST_RESOURCES = 2000
 _MOST_FOLDERS = 50_000
@@ -287,7 +288,7 @@ class Fingerprint:
 
     @property
     def raised_to(self) -> int:
-        """The revision to which the most recent restore bumped this database, or 0 if there was no bump."""
+        """The revision to which the most recent restore bumped this database, or 0 if no bump is known."""
         if self.records is None or BUMP_KEY not in self.records.keys:
             return 0
         return self.records.mains[-1 - self.records.keys[::-1].index(BUMP_KEY)]
@@ -325,7 +326,9 @@ def fingerprint_of(store: OpenedStore, records: RecordIndex | None = None) -> Fi
 
 
 def keys_of_pods(source: Source, revision: Revision = NEWEST) -> set[bytes]:
-    """Return the keys of the non-expiring objects that are owned by pods."""
+    """Return the keys of the non-expiring objects that are owned by pods. High-churn resources may be skipped (see
+    `seek_counted`).
+    """
     if isinstance(source, StoredSource):
         items = source.sifted_items(Selection(), revision, Sieve(needles=POD_MARKS, lets_through=lambda _: False))
     else:

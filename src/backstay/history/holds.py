@@ -51,7 +51,9 @@ class KeptBackup:
     """The ID of the backup's retention hold, if it is in a repository."""
     is_plain: bool = False
     cluster_to_name: str = ""
-    """The cluster name, if it must be specified because the repository contains several clusters."""
+    """The cluster name, if the loss was a deletion and the name must be specified because the repository contains
+    several clusters.
+    """
     deletion: MassDeletion | None = None
     counts: tuple[int, ...] = ()
     """The number of user keys before and after the loss, if known."""
@@ -59,7 +61,7 @@ class KeptBackup:
     """A restore point that is newer than this backup, if this host knows of one."""
     saved_until: datetime | None = None
     """The time of the newest data that this destination saved before etcd's history diverged. That data is in a later
-    backup or in the change archive. The field is set only if etcd has diverged from this backup's history.
+    backup or in the change archive. The field is not set if the loss was a deletion of keys.
     """
 
     @property

@@ -72,7 +72,7 @@ class LastBackup:
     series: str = ""
     number: int = 0
     """The backup's series and its position in that series. A series consists of the backups taken with the same state
-    directory (see `Comparison`). Both fields are unset if an older release or another host took the backup.
+    directory (see `Comparison`). Both fields may be unset if an older release or another host took the backup.
     """
     endpoint: str = ""
     """The client URL from which the backup was taken, or empty if unknown. It distinguishes etcd instances that are
@@ -203,9 +203,9 @@ def break_after_last(
     """Check whether etcd has lost data since an earlier backup. Returns the backup that `state` was compared with, and
     the evidence of loss (the history break) or None. `before` is the fingerprint of the last backup in `remembered`.
 
-    Lost keys are counted from the last scheduled backup, because an extra (unscheduled) backup is a poor baseline. It
-    may have been taken in the middle of a mass deletion, which would then look like two small ones. It may also contain
-    many temporary keys created by a pipeline.
+    Lost keys are counted from the last regular (scheduled or manual) backup, because an extra backup is a poor
+    baseline. It may have been taken in the middle of a mass deletion, which would then look like two small ones. It may
+    also contain many temporary keys created by a pipeline.
     """
     last = remembered[-1]
     regular = last_regular(remembered)

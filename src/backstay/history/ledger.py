@@ -35,7 +35,9 @@ class Compared:
     last: LastBackup | None = None
     """The earlier backup with which the new backup was compared, or None if there was none."""
     after_last: Break | None = None
-    """The evidence of data loss (a history break) that was found by comparing with the baseline backup `last`, if any."""
+    """The evidence of data loss (a history break) that was found by comparing with the baseline backup `last` or the
+    changes archived after it, if any.
+    """
     previous: str = ""
     """The name of the backup that precedes the new one. This is normally the baseline backup, `last`. If the host
     itself was rolled back, it has no record of a backup that it took after `last`, and this field names that backup.
@@ -43,15 +45,17 @@ class Compared:
     broken: Break | None = None
     """The history break after the `previous` backup, if any."""
     was_empty: bool = False
-    """Whether the backup that the new one is compared with contains no user keys. If so, no later change counts as a
-    history break.
+    """Whether the latest known earlier backup contains no user keys. If so, a comparison with that backup cannot show a
+    history break, although the changes archived after it can.
     """
     has_left_history: bool = False
-    """Whether etcd's revision history no longer continues from the backup used for comparison, and no recovery explains
-    the difference.
+    """Whether etcd's revision history no longer continues from the backup used for comparison, or from the changes
+    archived after it. A difference that a recovery explains is ignored, unless that backup is empty.
     """
     is_overtaken: bool = False
-    """Whether this host stored another backup, with newer data, while the data for the new backup was still being read."""
+    """Whether this host's last backup is ahead of the new backup even though no data was lost. Either the last backup
+    completed while the new one was still being read, or the new backup contains stale data.
+    """
     comparison: Comparison = NOT_COMPARED
     """The result of the data loss check, to be stored with the backup. Its `series` is empty if the host will not
     record the backup in its local state.

@@ -1,5 +1,5 @@
-"""Determines how two versions of etcd's data are related, using only records, revisions and Raft indexes
-(docs/decisions/0093).
+"""Determines how two versions of etcd's data are related, using only records, revisions, Raft indexes and recorded
+recoveries (docs/decisions/0093).
 
 Clocks, names, addresses and sizes are not used. Revisions alone are not sufficient either, because a restore bumps or
 reuses them, and even an empty cluster increments its revision by renewing Leases.

@@ -18,7 +18,8 @@ from backstay.history.relation import may_continue
 
 def end_settled_holds(ledger: Ledger, host: LastBackups, found: Compared, max_key_loss: float) -> None:
     """Release the holds on backups whose data is also in the new backup, which must already be stored. A hold protects
-    a backup from being deleted. Storage and write errors are propagated.
+    a backup from being deleted. Holds for lost archived changes are not released. Storage and write errors are
+    propagated.
 
     A hold that was placed because keys were deleted is handled differently. Deleting keys does not change etcd's
     earlier history, so every later backup would appear to contain the held one. Such a hold is therefore kept until the

@@ -52,7 +52,8 @@ def released_backups(
     command.
 
     A backup qualifies if an operator has allowed it to expire, or has accepted a data loss (history break) that
-    followed it. Decisions made by the recoveries in `rolled_back` are ignored.
+    followed it, unless it is still on hold for a history break. Decisions made by the recoveries in `rolled_back` are
+    ignored.
     """
     holds = _break_holds(repository)
     in_force = [hold for hold in holds if hold.release is None or recovery_that_released(hold) in rolled_back]

@@ -14,7 +14,7 @@ static pods.
     member/                   inspects, stops and starts those components; `commands` runs tools such as systemctl
     bootstrap_guard_manifest  stops etcd from creating a cluster on an empty disk; `bootstrap_guard_unit` does so for units
 
-All code that reads or modifies a host goes through the interface, so tests can run it against a temporary directory
+Most code that reads or modifies a host goes through the interface, so tests can run it against a temporary directory
 with real processes.
 """
 

@@ -53,7 +53,8 @@ _SETTING = re.compile(r"""["']?(?P<name>initial-cluster(?:-state)?|discovery[\w-
 
 def guard_file(files: HostFiles, unit: str) -> Path:
     """Return the file in which to write the settings that stop etcd from creating a new cluster (the bootstrap guard).
-    This is etcd's `--config-file` if it has one, and otherwise a systemd drop-in.
+    This is etcd's `--config-file` if it has one, and otherwise a systemd drop-in, although `guard_unit` may edit an
+    environment file instead of the drop-in.
 
     Raises `ValueError` if the unit cannot be parsed, and may raise `OSError`.
     """

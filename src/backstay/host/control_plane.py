@@ -65,8 +65,8 @@ class Component:
 
 
 def is_locked(database: Path) -> bool:
-    """Check whether any process holds the file lock on etcd's database. Return False if the file cannot be opened or
-    the file system does not support locks.
+    """Check whether any process holds an exclusive lock on etcd's database. Return False if the file cannot be opened
+    or the file system does not support locks.
     """
     try:
         descriptor = os.open(database, os.O_RDONLY | os.O_CLOEXEC)

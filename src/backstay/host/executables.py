@@ -21,8 +21,8 @@ _held: dict[tuple[int, int], Path] = {}
 
 
 def trusted_file(path: Path) -> Path | None:
-    """Return `path` with symlinks resolved if only root and the current user can modify or replace the file. Otherwise
-    return None.
+    """Return `path` with symlinks resolved if only root, the root group and the current user can modify or replace the
+    file. Otherwise return None.
     """
     try:
         resolved = path.resolve(strict=True)

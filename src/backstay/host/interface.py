@@ -1,8 +1,8 @@
 """The interface for inspecting a host and performing a few actions on it.
 
 Queries have no side effects. If `/proc` or systemd is unavailable, or permission is denied, they return partial
-information instead of raising an error. Only the `member` package uses the actions (`signal`, `UnitControl`,
-`ContainerControl`).
+information instead of raising an error. The actions (`signal`, `UnitControl`, `ContainerControl`) are used mainly by
+the `member` package.
 """
 
 from collections.abc import Mapping, Sequence
@@ -61,7 +61,9 @@ class Process:
         return has_name and not self.is_workload and not is_proxy(self.arguments)
 
     def flag(self, name: str) -> str | None:
-        """Return the value of `--name=value` or `--name value` on the command line, or None if the flag is absent."""
+        """Return the value of `--name=value` or `--name value` on the command line, or None if the flag is absent or
+        nothing follows it.
+        """
         for position, argument in enumerate(self.arguments):
             bare = argument.lstrip("-")
             if argument.startswith("-") and bare == name and position + 1 < len(self.arguments):

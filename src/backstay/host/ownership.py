@@ -59,7 +59,8 @@ def give_restored(directory: Path, *paths: Path | None) -> None:
 
 
 def give_tree(root: Path, user: int, group: int, *, mode: int | None = None, label: str = "") -> None:
-    """If this process is running as root, recursively set the owner, group and SELinux label of a directory tree.
+    """If this process is running as root, recursively set the owner, group and SELinux label of a directory tree that
+    root still owns.
 
     Then apply `mode` to the top directory, even when not running as root. Raises `OSError` on failure.
     """

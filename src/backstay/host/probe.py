@@ -33,7 +33,7 @@ class Probe[T]:
         self._thread.start()
 
     def result(self) -> Maybe[T]:
-        """Return the probe's result, or `Unknown` if the probe hangs or fails."""
+        """Return the probe's result, or `Unknown` if the probe hangs or raises `BackstayError` or `OSError`."""
         try:
             return self.result_or_error()
         except (BackstayError, OSError) as problem:

@@ -19,7 +19,9 @@ from backstay.host.journald import last_run, read_run
 from backstay.runtime import file_status, machine
 
 COMMAND_SECONDS = 90.0
-"""The timeout for one `systemctl` call. After a timeout, the call is repeated and waits for the same systemd job."""
+"""The timeout for one `systemctl` call. A call that starts or stops a unit is repeated after a timeout and waits for
+the same systemd job.
+"""
 
 _STATES = {
     "active": UnitState.ACTIVE,

@@ -30,7 +30,7 @@ def pem_text(content: bytes) -> str:
 
 def client_context(authority: str = "", authority_pem: str = "", *, trust: Trust = Trust.SYSTEM) -> ssl.SSLContext:
     """Return a client context that trusts the CAs in the file `authority` and in `authority_pem`. If neither is given,
-    `trust` applies.
+    `trust` applies. `Trust.ANY` always disables verification.
 
     Like Go and curl, the context accepts a CA without the `keyUsage` extension, which `openssl req -x509` omits and
     `ssl.create_default_context` requires. An intermediate or server certificate can also be the trust anchor. Raises

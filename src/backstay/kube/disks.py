@@ -48,8 +48,9 @@ def is_on_a_node(volume: JsonObject | None) -> bool:
 
 
 def differ_in_attributes(volume: JsonObject | None, other: JsonObject | None) -> bool:
-    """Check whether two CSI volumes have different values for a shared attribute, such as the server. Comparing their
-    volume handles is not enough, because a handle is only unique within one cluster.
+    """Check whether two CSI volumes have different values for a shared attribute, such as the server. The provisioner
+    identity is ignored. Comparing their volume handles is not enough, because a handle is only unique within one
+    cluster.
     """
     own, others = (mapping(each, "spec", "csi", "volumeAttributes") for each in (volume, other))
     return any(own[name] != others[name] for name in (own.keys() & others.keys()) - {_PROVISIONER})

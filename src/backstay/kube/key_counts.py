@@ -3,7 +3,8 @@
     /registry/pods/default/web      directory: /registry/pods/default
                                     tree nodes: /registry, pods, default
 
-Keys in the same directory are adjacent in sort order, so paths are split once per directory instead of once per key.
+Keys in the same directory are usually adjacent in sort order, so paths are split once per directory instead of once per
+key.
 """
 
 from collections.abc import Iterable, Iterator
@@ -68,7 +69,7 @@ def directories(entries: Iterable[Sized]) -> Iterator[Directory]:
 
 
 def tree(entries: Iterable[Sized], depth: int) -> Branch:
-    """Build a tree of the directories and keys in `entries`, limited to `depth` levels."""
+    """Build a tree of the directories and keys in `entries`, limited to `depth` levels below the first path segment."""
     root = Branch("")
     for found in _with_keys(entries, depth):
         path, keys, size = found

@@ -54,7 +54,9 @@ def holds_copy(annotation: str, value: object, values: SecretValues) -> bool:
 
 
 def redact(obj: KubernetesObject) -> KubernetesObject:
-    """Return `obj` with its values redacted if it is a Secret, or unchanged otherwise."""
+    """Return `obj` with its values redacted if it is a Secret or undecoded text that may be one. Other objects are
+    returned unchanged.
+    """
     # Search the text as well. A Secret is decoded as plain text if its JSON is corrupt and it is stored outside the
     # Kubernetes key prefix.
     if not is_secret(obj.identity, obj.json) and _SECRET_TEXT not in obj.text:

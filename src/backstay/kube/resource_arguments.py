@@ -25,7 +25,9 @@ lazy from backstay.sources import Selection
 
 DEFAULT_NAMESPACE = "default"
 _COMPARED = 2000
-"""The maximum number of names to search for a "did you mean" suggestion, so that errors are reported quickly."""
+"""The maximum number of names that are compared by similarity for a "did you mean" suggestion, so that errors are
+reported quickly.
+"""
 _MOST_NAMED = 5
 
 

@@ -103,7 +103,9 @@ def _text(value: bytes) -> str:
 
 
 def _unwrapped(text: str) -> Iterator[str]:
-    """Yield the decoded form of each possible base64 or hex string in `text`. Most results are not meaningful text."""
+    """Yield the decoded form of each possible base64 or hex string in `text`, skipping base64 that does not decode to
+    UTF-8. Most results are not meaningful text.
+    """
     for found in _HEX.finditer(text):
         digits = _NO_DIGIT.sub("", found[0])
         # Decode from both the first and the second digit, because a letter just before the hex string can be mistaken

@@ -48,7 +48,7 @@ def kept_backups(policy: Policy, a_day: float) -> int:
 
 
 def describe_starts(tier: Tier, now: datetime) -> str:
-    """Describe the backup frequency and the next start times, for example `300 a day; next: 15:00, 15:01, 15:02`."""
+    """Describe the backup frequency and the next start times, for example `300 a day; next: 15:00, 15:01, 15:02 UTC`."""
     a_day = backups_a_day(tier)
     rate = f"{round(a_day)} a day" if a_day >= 1 else f"about one every {span_text(DAY / a_day, units=1)}"
     starts = next_starts(tier, now)

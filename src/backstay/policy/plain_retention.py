@@ -1,10 +1,10 @@
 """Decides which plain snapshot files may be deleted, as a pure function of the files, the time and the retention
 options.
 
-`rotate` calls this module for each target. A file is deleted only if all of the following are true:
+`backups.plain.cleanup` calls this module for each destination. A file is deleted only if all of the following are true:
 
-* It is a backup of the cluster that is being cleaned up. Several clusters may share a directory, and one of them may
-  have been lost.
+* It is not a backup of another cluster and, if backstay created it, it is known to belong to the cluster that is being
+  cleaned up. Several clusters may share a directory, and one of them may have been lost.
 * It was created by backstay, or `remove_unrecorded` is set to include files from other tools.
 * It is not protected by a hold, such as the one placed on the last backup before a history break.
 * A later backup has been compared with it, or the operator has released it (see `history.proof`).
@@ -15,8 +15,8 @@ options.
 * It is not the valid backup with the highest revision. Because revisions only increase, that backup is the newest even
   if the clock was set back.
 
-A file that the operator has marked for deletion is deleted after a one-day grace period, provided that it has no hold
-and a newer valid backup is retained.
+A file that the operator has marked for deletion is instead deleted after a one-day grace period, provided that it has
+no hold and a newer valid backup is retained.
 
 A file that is dated in the future is kept and does not cause other files to be deleted. A backup created by backstay is
 deleted only if another backstay backup of the same cluster is retained. The caller must pass only backup files, and
@@ -68,10 +68,11 @@ class Reason(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Retention:
-    """The retention options for plain backup files. All backups younger than `keep` are kept. The newest `keep_last`
-    valid backups are also kept, however old they are.
+    """The retention options for plain backup files. Backups younger than `keep` are kept. The newest `keep_last` valid
+    backups are also kept, however old they are. Neither rule applies to extra backups or to files that are marked for
+    deletion.
 
-    Other tools may create backups with the same naming scheme. These are deleted only if `remove_unrecorded` is set.
+    Other tools may create backups with the same naming scheme. These expire only if `remove_unrecorded` is set.
     """
 
     keep: timedelta

@@ -14,7 +14,7 @@ from backstay.policy.retention.policy import DAY, DEFAULT, Count, Policy, Rule
 lazy from backstay.policy.cron_schedule import CronSchedule
 
 EVERY_POINT_WITHIN = timedelta(days=7)
-"""The age below which all backups are retained."""
+"""The default age below which all backups are retained. A tier's retention and archive settings can change it."""
 SHORTEST_RPO = timedelta(minutes=5)
 """The minimum RPO. A shorter RPO would not leave enough time to start and finish a backup."""
 

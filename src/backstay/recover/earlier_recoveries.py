@@ -94,8 +94,8 @@ def _is_of(etcd: Installation, directory: Path, endpoint: str, host: Host) -> bo
     """Check whether a past recovery was a recovery of `etcd`, judging by the data directory and endpoint that it
     recorded.
 
-    Neither is enough on its own: the data may have been moved since the recovery, and one container may have taken over
-    another container's address.
+    A matching data directory is conclusive, but the data may have been moved since the recovery. A matching endpoint is
+    not enough on its own, because one container may have taken over another container's address.
     """
     if etcd.data_dir is not None and etcd.data_dir.resolve() == directory:
         return True

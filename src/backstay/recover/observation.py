@@ -163,7 +163,9 @@ def served_keys(url: str, revision: int, etcd: Installation) -> KeyTable | None:
 
 
 def blocked_links_to(others: Sequence[MemberState], etcd: Installation) -> Iterator[BlockedLink]:
-    """Yield a blocked link for each member in `others` that responds on its client port but cannot be reached on its peer port."""
+    """Yield a blocked link for each member in `others` that responds on its client port but cannot be reached on its
+    peer port. The check is skipped unless etcd uses the host network.
+    """
     running = [member for member in others if member.is_running and member.peer_urls and etcd.uses_host_network]
     attempts = try_ports([url for member in running for url in member.peer_urls], resolves_like_etcd=True)
     for member in running:

@@ -1,7 +1,8 @@
 """Queries the state of cluster members on their client port, or on their peer port if the client port is not reachable
 from this host.
 
-`doctor` and `recover` use this module to check other hosts. The queries are read-only and do not raise errors.
+`doctor` and `recover` use this module to check other hosts. The queries are read-only and, except for `client_hash_at`,
+do not raise errors.
 """
 
 import socket
@@ -143,7 +144,8 @@ def hash_at(revision: int, member: MemberState, etcd: Installation, clock: Clock
 def client_hash_at(revision: int, client: Client) -> DataHash | None:
     """Return a member's hash at `revision` like `hash_at`, but propagate client errors.
 
-    A linearizable read is performed first so that a member that is merely lagging catches up to `revision`.
+    A linearizable read is performed first so that a member that is merely lagging catches up to `revision`. If the
+    member is still behind, the result contains its current revision and a placeholder hash.
     """
     newest = client.kv.range(b"health", keys_only=True).header.revision
     if newest < revision:
@@ -210,7 +212,7 @@ def with_short_deadline(urls: Iterable[str], credentials: Credentials) -> Connec
 
 def accepts(url: str) -> bool:
     """Check whether a process is listening at `url`. This is faster than using an etcd client, which retries until its
-    deadline.
+    deadline. For a Unix socket, check only that the file exists.
     """
     endpoint = Endpoint.parse(url)
     if endpoint.is_unix:

@@ -178,8 +178,8 @@ def _old_data(plan: HostPlan) -> OldData:
 def refuse_emptying(losses: Sequence[RollbackLoss], typed: str) -> None:
     """Raise `RollbackRefused` if no member has old data to roll back to.
 
-    The operator can still roll back to an empty cluster by confirming with a member's name. `typed` is the name that
-    the operator entered.
+    If the old data is empty rather than missing, the operator can still roll back by confirming with a member's name.
+    `typed` is the name that the operator entered.
     """
     found = {loss.old_data for loss in losses}
     is_named = any(loss.member == typed for loss in losses)
@@ -271,7 +271,8 @@ def is_of_several(plan: HostPlan) -> bool:
 def what_remains(plan: HostPlan) -> tuple[str, ...]:
     """Return a note with the command to run after a rollback, or an empty tuple if no further command is needed.
 
-    If this host had no data before the recovery, its etcd cannot start until the host joins the old cluster.
+    If the cluster has other hosts and this host had no data before the recovery, its etcd cannot start until the host
+    joins the old cluster.
     """
     if not is_of_several(plan) or has_log(plan):
         return ()

@@ -44,7 +44,8 @@ def add_last_error(problem: errors.BackstayError, logged: str) -> None:
 def record_failure(
     journal: RecoveryJournal, step: str, host: Host, clock: Clock, *, has_driver: bool
 ) -> Iterator[None]:
-    """Wrap a recovery step so that any failure is recorded in the journal and the error explains how to continue.
+    """Wrap a recovery step so that backstay errors and OS errors are recorded in the journal and explain how to
+    continue.
 
     `has_driver` is true if a multi-host command is running the step. That command then provides the advice on how to
     continue.

@@ -90,8 +90,8 @@ def votes_of(survivors: Iterable[Survivor], known: PresentStore) -> tuple[Vote, 
 
     A host that is not voting for another host may name itself, in response to the hosts that voted for it.
 
-    `known` is this host's etcd data. If another host's member ID has never appeared in that data, the other host
-    already belongs to a newer cluster.
+    `known` is this host's etcd data. If a host listed in that data now has a member ID that the data has never
+    contained, that host already belongs to a newer cluster.
     """
     return tuple(
         Vote(

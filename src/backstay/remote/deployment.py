@@ -41,7 +41,7 @@ class HostPlan:
     saved_variables: tuple[str, ...]
     removed_variables: tuple[str, ...]
     new_credentials: tuple[str, ...]
-    """The repositories whose credentials are changing. The host must test the new credentials first."""
+    """The reachable repositories whose credentials are changing. The host must test the new credentials first."""
     stopped_units: tuple[str, ...]
     is_unconfirmed: bool
     """Whether the deployment must take a backup to confirm that the setup works. This is required if the last backup

@@ -136,8 +136,8 @@ class ClusterDiagnosis:
     hosts: tuple[HostDiagnosis, ...]
     background: Background = field(default_factory=Background)
     fault: Fault | None = None
-    """Where the root cause lies in the chain of dependencies from kubectl down to etcd's disk. Set only if a single
-    host identified the cause.
+    """Where the root cause lies in the chain of dependencies from kubectl down to etcd's disk, or None if that was not
+    determined.
     """
 
     @property
@@ -443,7 +443,9 @@ def _by_rows(
     concerned: verdicts.Members = (),
     needs_data: bool = False,
 ) -> ClusterDiagnosis:
-    """Build the cluster diagnosis from the host that has the root cause. If `needs_data` is true, the next step is a recovery."""
+    """Build the cluster diagnosis from the host that has the root cause. `needs_data` is true if the cluster assessment
+    calls for a recovery.
+    """
     recover = suggest(OWN, "backstay recover {}", hosts_option)
     first = _row_with_cause(rows, {member.host for member in concerned})
     answer = partial(ClusterDiagnosis, severity=max(row.severity for row in rows), hosts=tuple(rows))

@@ -177,7 +177,7 @@ def open_document(values: Mapping[str, Any], kind: str, where: str, repository: 
 
 
 def head_of(kind: str, repository: str) -> dict[str, Any]:
-    """Return the header fields common to all new documents."""
+    """Return the header fields for a new document in the newest format."""
     return {"document": kind, "format": NEWEST_FORMAT, "repository": repository, "features": []}
 
 

@@ -1,7 +1,8 @@
 """Decodes the information that repository format 1 stores without dedicated fields (docs/formats/format-1.md).
 
 Format 1 embeds this information in salts, IDs, message text and repurposed fields. This module translates it into the
-named fields of format 2, which all other code uses. New documents are always written in format 2.
+named fields of format 2, which all other code uses. New documents are written in format 2, except for those stored
+inside data files.
 """
 
 import hashlib

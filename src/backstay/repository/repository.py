@@ -156,7 +156,7 @@ class Repository:
         return head_of(kind, self.id)
 
     def add_key(self, key: EpochKey) -> None:
-        """Cache the current epoch's encryption key so that `key_of` can return it without a private key."""
+        """Cache an epoch's encryption key so that `key_of` can return it without a private key."""
         self._keys[key.id] = key
 
     def add_identities(self, identities: Iterable[SlotIdentity]) -> None:

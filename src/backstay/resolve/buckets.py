@@ -34,7 +34,8 @@ def is_address(text: str) -> bool:
 def is_bucket_snapshot(text: str, access: Access) -> bool:
     """Check whether `text` refers to a file in remote storage rather than a repository.
 
-    Return False if the storage is unreachable, because opening the URL as a repository will report the same error.
+    Return False if the storage has to be queried but is unreachable, because opening the URL as a repository will
+    report the same error.
     """
     parameters = text.partition("?")[2]
     if not is_address(text) or "@" in parameters:  # REPO@BACKUP

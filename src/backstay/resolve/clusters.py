@@ -58,7 +58,9 @@ class Reached:
     installation: _Installation = None
     container_urls: tuple[str, ...] = ()
     is_doubtful: bool = False
-    """Whether this host has another etcd, or an etcd configuration that could not be read."""
+    """Whether the user may have meant another etcd. This is the case if discovery found several installations or an
+    etcd configuration that could not be read, or if it fell back to a manually started process.
+    """
 
     def report(self, reporter: Reporter) -> None:
         """Report how the connection options were chosen.

@@ -40,8 +40,8 @@ def find_configured_backups(
     If `urls` is empty, the only configured cluster is used. If there is no configured cluster either, all configured
     repositories are returned.
 
-    Directories that do not contain a repository are omitted. The result is empty if the configuration cannot be read or
-    does not contain the cluster.
+    Local repositories that do not exist are omitted. The result is empty if the configuration cannot be read or does
+    not contain the cluster.
     """
     try:
         found = host_configuration(config, environment, host)
@@ -108,8 +108,8 @@ def _named(configuration: Configuration, cluster: Cluster, repository: str) -> C
 
 
 def _has_repository(entry: RepositoryEntry, silent_mounts: Sequence[Mount]) -> bool:
-    """Check whether `entry` may contain a repository. Local directories are checked, whereas remote storage is assumed
-    to contain one.
+    """Check whether `entry` may contain a repository. A plain-file destination never does. Otherwise, local directories
+    are checked, whereas remote storage is assumed to contain one.
     """
     directory = folder_of(entry)
     if entry.form is not Form.REPOSITORY:

@@ -1,8 +1,8 @@
 """Select a repository when the user does not specify one, by querying all of the cluster's repositories for the newest
 restore point.
 
-Any repository may have been paused, unreachable or added recently, so the order in backstay.toml is used only to break
-ties.
+Any repository may have been paused, unreachable or added recently, so the order in backstay.toml is normally used only
+to break ties.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

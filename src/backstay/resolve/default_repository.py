@@ -86,7 +86,7 @@ def name_as_source(named: Named) -> str:
 
 
 def is_backup_name(text: str) -> bool:
-    """Check whether `text` is `latest` or looks like a backup ID, and is not an existing path."""
+    """Check whether `text` is `latest`, is `latest~N` or looks like a backup ID, and is not an existing path."""
     return bool(_ID.fullmatch(text) or _LATEST.fullmatch(text)) and not os.path.lexists(text)
 
 

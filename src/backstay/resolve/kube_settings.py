@@ -74,9 +74,9 @@ class KubeSettings:
     ) -> Iterator[tuple[Objects, Objects]]:
         """Open the Kubernetes objects in two sources. Raises the same errors as `open`.
 
-        `--cluster` and `--at` apply only to repositories and are rejected if neither source is one. If both are,
-        `--cluster` applies to both and `--at` applies to the first. `at_first` and `at_second` take precedence over
-        `--at`.
+        `--cluster` and `--at` apply only to repositories and directories of snapshots. If neither source is one, they
+        are rejected, except that a numeric `--at` is treated as a revision. If both are, `--cluster` applies to both
+        and `--at` applies to the first. `at_first` and `at_second` take precedence over `--at`.
 
         By default, a repository is read at its latest backup when it is `first`, and at its newest restore point when
         it is `second`.

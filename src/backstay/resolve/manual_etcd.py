@@ -268,8 +268,9 @@ def refuse_member_of_several(host: Host, source: str) -> None:
 def refuse_unknown_start(host: Host, access: Access) -> None:
     """Raise `NoEtcdFound` if backstay.toml specifies a local etcd whose command line and data directory are unknown.
 
-    The check applies only to non-root users. Without it, `recover` would assume that it is setting up a new control
-    plane and ask for root privileges.
+    The check applies only to non-root users, and only if a single cluster is configured and its backups do not include
+    control-plane files. Without the check, `recover` would assume that it is setting up a new control plane and ask for
+    root privileges.
     """
     if isinstance(host, ManualHost) or os.geteuid() == 0:
         return
@@ -408,7 +409,8 @@ def _with_last_first(
     """Sort the manually started etcd instances so that the current ones come first. An instance is current if it is
     running, was the last one to be backed up, or has been seen since that backup.
 
-    Raises `InstallationUnclear` if there are instances but none of them is current.
+    Raises `InstallationUnclear` if no instance is current, unless there are no instances and no local etcd
+    installation.
     """
 
     def is_current(one: ManualEtcd) -> bool:

@@ -183,8 +183,8 @@ def is_live(objects: Objects) -> bool:
 
 
 def label_of_opened(objects: Objects) -> str:
-    """Return a label, without spaces, for the opened data. It consists of the cluster name and backup time (or the file
-    name, or `live`), followed by the revision.
+    """Return a label for the opened data. It consists of the cluster name and the time of the restore point (or the
+    file name, or `live`), followed by the revision.
     """
     source, name = _undecrypted(objects), "live"
     if isinstance(source, RepositorySource) and source.state.is_archived:

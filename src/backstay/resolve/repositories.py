@@ -93,7 +93,7 @@ class Access:
     named: Named | None = None
     """The repository's configuration entry, if the user specified it by name."""
     given: tuple[SlotIdentity, ...] = ()
-    """Identities that the caller has already loaded. They override all other identities."""
+    """Identities that the caller has already loaded. They are used instead of those from key files and `BACKSTAY_IDENTITY`."""
     upload: Rate | None = None
     download: Rate | None = None
     """The combined bandwidth limits for all storage backends. None means unlimited."""
@@ -166,11 +166,11 @@ class Access:
 
     def credentials(self, location: str | Location) -> Mapping[str, str]:
         """Return the environment variables with which to access a storage location. These are the current environment
-        plus the variables saved for the clusters that use the location.
+        plus the variables saved for the clusters that use the location, or the same bucket or server.
 
-        * If no cluster uses the location, the saved variables are added only during a recovery, when backstay.toml may
-          be missing.
-        * The variables saved for maintenance are added only if a private key (identity) was given.
+        * A cluster's maintenance variables are added only if an identity or a passphrase was given.
+        * If there is no such cluster, the saved variables are added only during a recovery, when backstay.toml may be
+          missing. All of them are then added.
         * Per-repository variables, such as `AWS_ACCESS_KEY_ID_FOR_FAR`, override the general variables.
         """
         variables = self._with_saved(location)

@@ -36,6 +36,9 @@ def naming_last_states(findings: Sequence[Finding], cluster: Cluster, access: Ac
 def still_saved(deletions: Sequence[Deletion], cluster: Cluster, access: Access) -> list[Deletion]:
     """Return `deletions` without their references to restore points that no longer exist. If a destination is
     unreachable, its restore points may still exist, so the references to them are kept.
+
+    Restore points are checked only for mass deletions and deletions of backed-up data, and only if the data has not
+    been restored.
     """
     shown = (one for one in deletions if (one.was_backed_up or one.massive_at) and not one.is_back)
     states = {state for deletion in shown for state in deletion.saved_states}

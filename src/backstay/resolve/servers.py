@@ -147,9 +147,10 @@ def _urls(settings: ServerSettings) -> tuple[Url, ...]:
 
 
 def _with_certificate(settings: ServerSettings, directory: Path, clock: Clock) -> ServerSettings:
-    """Return `settings` with a self-signed certificate in `directory` if `--auto-tls` is set.
+    """Return `settings` with a self-signed certificate in `directory` if `--auto-tls` is set and a TLS listener does
+    not have a certificate.
 
-    An existing certificate is reused. The file names are the same as etcd's.
+    An existing self-signed certificate is reused. The file names are the same as etcd's.
     """
     if not _makes_certificate(settings):
         return settings

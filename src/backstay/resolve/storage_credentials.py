@@ -81,13 +81,15 @@ def has_login(scheme: str, variables: Mapping[str, str]) -> bool:
 
 
 def without_storage_variables(variables: Mapping[str, str]) -> dict[str, str]:
-    """Return `variables` without any storage credentials or settings."""
+    """Return `variables` without any storage credentials or settings, except for the variables in `_NEVER_HIDDEN`."""
     found = {name for scheme in CREDENTIALS for name in storage_variables(scheme, variables)} - set(_NEVER_HIDDEN)
     return {name: text for name, text in variables.items() if name not in found}
 
 
 def general_variables(scheme: str, variables: Mapping[str, str]) -> dict[str, str]:
-    """Return the credentials and settings for this type of storage that are not specific to one repository."""
+    """Return the credentials and settings for this type of storage that are not specific to one repository. The
+    variables in `_NEVER_HIDDEN` are omitted.
+    """
     found = storage_variables(scheme, variables)
     return {name: text for name, text in found.items() if OWN_VARIABLE not in name and name not in _NEVER_HIDDEN}
 

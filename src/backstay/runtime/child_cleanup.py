@@ -24,8 +24,8 @@ KILLED = 128 + signal.SIGKILL
 
 def _run(command: list[str]) -> int:
     """Run the command and return its exit status. When standard input is closed, send it SIGTERM and, after a timeout, SIGKILL."""
-    # The child is the etcd for a restore test and needs as much memory as the production etcd. If the host runs out of
-    # memory, the OOM killer must kill the child first.
+    # The child is typically the etcd for a restore test and needs as much memory as the production etcd. If the host
+    # runs out of memory, the OOM killer must kill the child first.
     with contextlib.suppress(OSError), open("/proc/self/oom_score_adj", "w", encoding="ascii") as score:
         score.write("1000")
     program = subprocess.Popen(command, stdin=subprocess.DEVNULL)

@@ -24,13 +24,13 @@ LAB_VARIABLE = "BACKSTAY_LAB"
 """
 _INSTALLED = ("site-packages", "dist-packages")
 _PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434
-"""The pidfd system call numbers, which are the same across Linux architectures."""
+"""The pidfd system call numbers, which are the same on all common Linux architectures."""
 _CLEANUP = (sys.executable, "-I", "-S", str(Path(__file__).with_name("child_cleanup.py")))
 
 
 def environment_for(*names: str, environment: Mapping[str, str] | None = None) -> dict[str, str]:
     """Return a minimal environment for a child process, plus the variables in `names`. Passwords, keys and backstay
-    settings are not passed on unless they are listed in `names`.
+    settings are not passed on unless they are listed in `names`, except for the lab and sandbox variables.
 
     A name that ends in `*` matches every variable with that prefix. `environment` defaults to `os.environ`.
     """

@@ -64,7 +64,7 @@ class OpenedServer:
         self.runner = runner
         self.settings = settings
         self.findings = tuple(findings)
-        """The problems that were detected and repaired when the database was opened."""
+        """The problems that were detected when the database was opened."""
         self._addresses = addresses
         self._closes = closes
         cluster, member, term = runner.identity

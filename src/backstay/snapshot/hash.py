@@ -23,8 +23,8 @@ _WORTH_A_THREAD_BYTES = 1 << 20
 
 
 class BackgroundDigest:
-    """A context manager that computes the SHA-256 of `buffer[:size]` on a background thread. Hashing releases the GIL,
-    so the main thread can read the database in parallel.
+    """A context manager that computes the SHA-256 of `buffer[:size]`, on a background thread unless the data is small.
+    Hashing releases the GIL, so the main thread can read the database in parallel.
 
     The buffer must stay open until the block exits. If the block exits early, the computation is cancelled.
     """

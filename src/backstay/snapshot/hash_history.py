@@ -34,8 +34,8 @@ class LastComparison:
     differs: bool = False
     last_differed: float | None = None
     cluster_revision: int = 0
-    """The cluster's current revision at the time of the comparison. It can be higher than the compared `revision`,
-    because stored hashes were computed at an earlier revision.
+    """The cluster's revision at `time` if stored hashes were compared, or 0 for freshly computed hashes. It can be
+    higher than the compared `revision`, because stored hashes were computed at an earlier revision.
     """
 
 

@@ -1,7 +1,7 @@
 """A faster version of `walk` that uses the Rust extension and handles only well-formed databases.
 
-It does not diagnose corruption. If it encounters anything unexpected, it returns None and the caller falls back to
-`walk`.
+The extension does not diagnose corruption. If it encounters anything unexpected, the functions in this module return
+None and the caller falls back to `walk`.
 """
 
 from collections.abc import Callable
@@ -30,7 +30,8 @@ _RELEASE_BYTES = 16 << 30
 def read(
     store: OpenedStore, rule: HashRule | None, progress: Progress, *, with_hash: bool, classifies: bool = False
 ) -> Inspection | None:
-    """Inspect the database of `store` and then its WAL. Return None if either contains anything unexpected.
+    """Inspect the database of `store` and then its WAL. Return None if the Rust extension encounters anything
+    unexpected in either.
 
     HashKV is computed only if a hashing `rule` is given. In that case, setting `classifies` also computes the hash of
     each record, for use in a backup.

@@ -39,8 +39,8 @@ class Check:
     looked_at: str
     findings: tuple[Finding, ...]
     is_possible: bool = True
-    """False if the check could not be performed because there was nothing to compare against. In that case the check's
-    verification level is not reached.
+    """False if the check could not be performed, for example because there was nothing to compare against. In that case
+    the check's verification level is not reached.
     """
 
 

@@ -35,7 +35,7 @@ def read(store: OpenedStore, rule: HashRule | None, progress: Progress) -> Inspe
 
 
 class _Walk:
-    """A scan that reads every database page and collects the results."""
+    """A scan that reads every reachable database page and collects the results."""
 
     def __init__(self, store: OpenedStore, progress: Progress) -> None:
         self._store = store

@@ -45,7 +45,7 @@ class LiveSource(Closing):
         self._client = client
         self._in_part = in_part
         self._readable: tuple[KeyRange, ...] = ()
-        """The key ranges that the user is permitted to read. Empty until the first request has been made."""
+        """The key ranges that the user is permitted to read. Empty until `_probe` has determined them."""
 
     def describe(self) -> str:
         endpoints = ", ".join(str(endpoint) for endpoint in self._client.options.endpoints)

@@ -13,8 +13,8 @@ _SECONDS = 3.0
 
 
 class MemberHealth(NamedTuple):
-    """An etcd member and its health. `health` is None if the member has no client URL, for example because it has never
-    started.
+    """An etcd member and its health. `health` is None if the member has no usable address, for example because it has
+    never started.
     """
 
     member: Member
@@ -25,8 +25,8 @@ def members_of(client: Client) -> list[MemberHealth]:
     """Return all members and their health, sorted by name. This does not require quorum. Raises a connection error if
     no member responds.
 
-    Members are contacted at the endpoints that the user specified, because their advertised URLs may be unreachable
-    from this host.
+    Where possible, members are contacted at the endpoints that the user specified, because their advertised URLs may be
+    unreachable from this host.
     """
     given = client.options
     options = replace(given, dial_timeout_seconds=_SECONDS, command_timeout_seconds=_SECONDS)

@@ -60,8 +60,8 @@ class NativeLocations:
         self._elsewhere: dict[bytes, RecordLocation] = {}
 
     def read(self, store: OpenedStore, prefix: bytes, at: int) -> bool:
-        """Add the database's records up to revision `at`. Return False if the database can only be read by the Python
-        implementation.
+        """Add the database's records for the keys that start with `prefix`, up to revision `at`. Return False if the
+        database can only be read by the Python implementation.
         """
         database = store.database
         bucket = database.bucket(schema.KEY)

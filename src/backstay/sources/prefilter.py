@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 HEAD_BYTES = 256
-"""The number of leading bytes of a value that the filter examines."""
+"""The number of leading bytes of a value that are passed to `Sieve.lets_through`."""
 
 
 class Sieve(NamedTuple):

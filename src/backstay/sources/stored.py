@@ -27,7 +27,9 @@ lazy from backstay.sources.prefilter import Sieve
 
 _ALL = Selection()
 _SEARCHES_BEFORE_INDEX = 8
-"""The number of file searches after which an index is built. Indexing all keys takes about as long as this many searches."""
+"""The number of lookups at one revision that causes an index to be built. Indexing all keys takes about as long as this
+many file searches.
+"""
 
 
 class StoredSource(Closing):
@@ -174,8 +176,8 @@ class StoredSource(Closing):
                 yield record.item.key, len(data)
 
     def sample(self, count: int) -> Iterator[KeyValue]:
-        """Yield a sample of about `count` of the oldest and `count` of the newest stored records, skipping tombstones
-        in the database. Only the first and last pages are read.
+        """Yield a sample of about `count` of the oldest and `count` of the newest records in the database, skipping
+        tombstones, followed by up to `count` records from the WAL. Only the first and last pages are read.
         """
         bucket = self._store.database.bucket(schema.KEY)
         for reverse in (False, True):

@@ -208,7 +208,7 @@ class KeyIndex:
         return key in self._histories and key not in self._lives.dead
 
     def has(self, key: bytes, packed: int) -> bool:
-        """Check whether the key has a record at exactly the given packed revision."""
+        """Check whether the key has a record at exactly the given packed revision and no later record in the same transaction."""
         return self.find(key, Revision(packed >> MAIN_SHIFT)) == packed
 
     def between(

@@ -189,8 +189,8 @@ class _Write(NamedTuple):
 
 
 def _decoded(data: bytes, *, is_plain: bool) -> _Write | Message | None:
-    """Decode a WAL entry, returning a `_Write` if it may modify keys and the request body otherwise. `is_plain` enables
-    a fast path that does not decode the user.
+    """Decode a WAL entry, returning a `_Write` if it may modify keys, None if it is malformed, and the request body
+    otherwise. `is_plain` enables a fast path that does not decode the user.
     """
     if is_plain and (plain := decode_plain_write(data)) is not None:
         return _Write((_Put(plain[0], plain[1], 0),), None, plain[2])
@@ -242,7 +242,9 @@ class _Rules:
         self._compact_revision = state.compact_revision
         self._may_need_permission = state.access.enabled
         self._has_changed = False
-        """Whether access rules or alarms changed after the WAL entry being examined. If so, etcd may have rejected that entry."""
+        """Whether a later change to the access rules or alarms makes it uncertain that etcd accepted the WAL entry
+        being examined.
+        """
         self.has_access_changed = False
 
     def undo_later(self, later: Iterable[bytes]) -> None:

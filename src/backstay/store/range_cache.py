@@ -109,7 +109,9 @@ class RepeatedLists:
         return answer
 
     def _update(self, known: _List) -> bool:
-        """Bring a cached response up to date. Return False if it is cheaper to read the range again."""
+        """Bring a cached response up to date. Return False if the changes are no longer in memory or if it is cheaper
+        to read the range again.
+        """
         changes = self._state.changes_since(known.revision, known.within, _CHEAP_CHANGES + 2 * len(known.keys))
         if changes is None:
             return False

@@ -122,7 +122,7 @@ def stops_at_limit(request: requests.Range) -> bool:
 
 
 def most_keys(state: StoreState, request: requests.Range) -> int:
-    """Return the maximum number of keys that `request` reads. Single-key requests count as 0."""
+    """Estimate the maximum number of keys that `request` reads. Single-key requests count as 0."""
     if visited := keys_to_count(state, request):
         return visited
     if request.count_only or not request.range_end:

@@ -116,7 +116,9 @@ def _most_needed(request: requests.Range) -> int:
 def _sorted_keys(
     view: ReadView, request: requests.Range, key_slices: Iterator[list[bytes]]
 ) -> Generator[None, None, Iterator[bytes]]:
-    """Return the keys that pass the filters, in the requested sort order. Ties are kept in key order."""
+    """Return the keys that pass the filters, in the requested sort order. Ties are kept in key order. Keys after the
+    first `limit` + 1 may be omitted.
+    """
     descends = request.sort_order == SortOrder.DESCEND
     runs: list[list[_Ranked]] = []
     for keys in key_slices:
@@ -130,8 +132,8 @@ def _sorted_keys(
 
 
 def _rank(view: ReadView, request: requests.Range, keys: list[bytes]) -> list[_Ranked]:
-    """Return the keys that pass the filters, paired with their sort values. Records are only read if the index does not
-    have the required information.
+    """Return the keys that pass the filters, paired with their sort values. Keys that cannot be among the first `limit`
+    + 1 results may be omitted. Records are only read if the index does not have the required information.
     """
     target = request.sort_target
     if target in (SortTarget.KEY, SortTarget.MOD) and not (request.min_create_revision or request.max_create_revision):

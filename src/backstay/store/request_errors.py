@@ -1,8 +1,8 @@
-"""Defines the errors with which requests are rejected. The messages match etcd's exactly, because clients compare the
-text.
+"""Defines the errors with which requests are rejected. Errors that etcd also reports have exactly the same message,
+because clients compare the text.
 
 Internally, an error is raised as `Refused` and returned to the caller in `Applied.refused`. A rejected request does not
-modify the data. The codes are gRPC status code names, and the messages are taken from the latest etcd releases.
+modify the data. The codes are gRPC status code names, and etcd's messages are taken from its latest releases.
 """
 
 from typing import NamedTuple

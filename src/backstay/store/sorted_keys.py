@@ -11,7 +11,7 @@ from itertools import chain
 
 _CHUNK = 1_000
 _MOST_UNSORTED = 1_000
-"""The maximum number of new keys to buffer in an unsorted list.
+"""The maximum number of new keys that `add` buffers in an unsorted list.
 
 When the buffer is full, its keys are merged into the sorted chunks, which takes about a millisecond. They are merged
 earlier if a method needs the keys in order.

@@ -76,7 +76,7 @@ class Membership:
 
     @property
     def is_single(self) -> bool:
-        """Whether only one member has ever started, in which case all entries in its WAL are committed.
+        """Whether only one of the current members has started, in which case all entries in its WAL are committed.
 
         This is based on the member list instead of the Raft configuration, because `etcdutl snapshot restore` keeps the
         old cluster's Raft configuration. A member without a name has been added but never started, so it has no WAL.
@@ -92,7 +92,8 @@ class Membership:
 
 
 class StoreState:
-    """The in-memory MVCC state. Any code can read it, but it must only be modified through `store.apply`.
+    """The in-memory MVCC state. Any code can read it, but requests must only modify it through `store.apply` or the
+    fast paths for simple puts.
 
     With encryption at rest, records hold encrypted values, as they do on disk. Use `opened` to decrypt them for
     clients.
@@ -120,7 +121,7 @@ class StoreState:
         """The revision up to which records have been moved from `_recent` to the database file."""
         self.superseded = Superseded()
         self.sealing: Sealing | None = None
-        """The keyring that encrypts and decrypts values. None if encryption is disabled, and during WAL replay."""
+        """The keyring that encrypts and decrypts values. None if encryption is not configured, and during WAL replay."""
         self.sealing_note: SealingNote | None = None
         """Metadata that identifies the keys with which the values in the database and the WAL are encrypted."""
 

@@ -58,7 +58,7 @@ def log_request(
     """Log the request made in the `with` block, including its duration and any error.
 
     `routine` lists the exception types that are logged as normal responses rather than failures. `quoted` lists the
-    exception types whose messages are safe to log. The messages of backstay's own errors are always safe to log.
+    exception types whose messages are safe to log. The messages of backstay's expected errors are always safe to log.
     """
     stopwatch = Stopwatch()
     try:

@@ -63,8 +63,8 @@ def redact(text: str) -> str:
 
 
 def without_credentials(text: str) -> str:
-    """Mask private keys and URL passwords in a message that echoes user input, in case the user entered a secret in the
-    wrong place.
+    """Mask age secret keys, backstay signing keys and URL passwords in a message that echoes user input, in case the
+    user entered a secret in the wrong place.
     """
     text = re.sub(r"(://[^\s/:@]*:)[^\s/@]+@", rf"\1{MASK}@", text)
     return re.sub(r"(?i)((?:AGE-SECRET|BACKSTAY-SIGNING)-KEY-)[\w-]{16,}", rf"\1{MASK}", text)

@@ -44,8 +44,8 @@ class Cron(NamedTuple):
     months: frozenset[int]
     weekdays: frozenset[int]
     is_either: bool
-    """Whether both the day of the month and the weekday are restricted, in which case cron runs on days that match
-    either field.
+    """Whether neither the day of the month nor the weekday field starts with `*` or `?`, in which case cron runs on
+    days that match either field.
     """
 
     @property

@@ -77,7 +77,7 @@ def _parts(text: str) -> list[tuple[Fraction, str]] | None:
 
 def _in_one_unit(parts: list[tuple[Fraction, str]]) -> Length | None:
     """Add up the parts of a duration, such as `1h` and `30m`, and express the total in the largest unit that gives a
-    whole number. Return None if there is no such unit.
+    whole number. Return None if there is no such unit or if a part is in months or years.
 
     A duration that consists of a single whole number keeps its original unit.
     """

@@ -14,8 +14,8 @@ _ODD = (
 
 
 def odd_character(line: str) -> tuple[str, str]:
-    """Look for an invisible or invalid character in `line`. Return a description and a suggested fix, or two empty
-    strings if none is found.
+    """Look for an invisible or invalid character, a code fence or a template placeholder in `line`. Return a
+    description and a suggested fix, or two empty strings if none is found.
     """
     return next(((what, next_step) for marker, what, next_step in _ODD if marker in line), ("", ""))
 

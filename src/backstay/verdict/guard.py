@@ -1,5 +1,5 @@
 """Safety checks that determine when the operator must confirm by typing a member's name, and the order in which members
-are stopped. Every command that replaces data runs them first.
+are stopped. `recover` uses them before it replaces data.
 
 The checks are independent of the diagnosis. They operate on the members that a plan replaces, regardless of how the
 plan was produced.

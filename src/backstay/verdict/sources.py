@@ -16,8 +16,8 @@ from backstay.verdict.state import FIRST_REVISION, ClusterState, Data, EntryId, 
 def usable_sources(state: ClusterState) -> list[Source]:
     """Return the readable sources that are candidates for a recovery.
 
-    Among sources with the same data, data that is being served is preferred, then the longest WAL, then a member whose
-    files are not corrupt.
+    Among sources with the same data, data that is being served is preferred, then the source that `_preference` ranks
+    highest, then a member whose files are not corrupt.
     """
     served = {member.host for member in state.members if member.serves}
     usable = [source for source in state.sources if source.state is not None and not _is_given_up(source, state)]
@@ -86,10 +86,10 @@ def replaces_salvage(state: ClusterState, whole: Source, salvage: Source) -> boo
 
 
 def _is_given_up(source: Source, state: ClusterState) -> bool:
-    """Check whether `source` can be ruled out for the recovery. This is the case if:
+    """Check whether `source` can be ruled out for the recovery. Typical reasons are:
 
-    * Another source already contains its data.
-    * It is empty, and the operator did not intend that.
+    * Another source supersedes it.
+    * It is empty or a reinstalled cluster, and the operator did not intend that.
     * The operator has rejected it.
     """
     assert source.state is not None

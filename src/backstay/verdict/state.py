@@ -171,7 +171,7 @@ class Source:
     name: str
     options: SourceOptions = SourceOptions()  # noqa: RUF009 - immutable
     time: str = ""
-    """The source's timestamp in ISO 8601. It is for display only and does not affect any decision."""
+    """The source's timestamp in ISO 8601. It does not affect the diagnosis."""
     shared_name: str = ""
     """The name by which other hosts refer to this source."""
     title: str = ""

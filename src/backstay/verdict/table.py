@@ -92,7 +92,8 @@ def decide(state: ClusterState, request: Request = NO_REQUEST) -> Verdict:
 
 
 def _has_better_source(state: ClusterState) -> bool:
-    """Check whether any recovery source has, or may have, data that the running cluster is missing.
+    """Check whether one of the best recovery sources has, or may have, data that the running cluster is missing.
+    Sources that cannot be read without a private key count only if there is no readable source.
 
     This matters even if the cluster works. An operator who asks to recover it may want to get deleted data back, or to
     restore a file that contains more data.
@@ -109,7 +110,9 @@ def _serving_groups(state: ClusterState) -> list[Members]:
 
 
 def _group_serving(state: ClusterState, source: Source) -> Members | None:
-    """Return the members that are currently serving the data of `source`, or None if there are none."""
+    """Return the members that are currently serving the data of `source`, or None if `source` is not the data directory
+    of a serving member.
+    """
     groups = _serving_groups(state) if source.is_own else ()
     return next((group for group in groups if any(member.host == source.host for member in group)), None)
 

@@ -107,7 +107,9 @@ def _stepped(simulation: Simulation) -> bool:
 
 
 def check_rpo(simulation: Simulation, end: float) -> None:
-    """Assert that the RPO was met between consecutive successful backups, except during an outage of etcd or the backup host."""
+    """Assert that the RPO was met between consecutive successful backups, allowing for clock jumps and for outages of
+    etcd or the backup host.
+    """
     rpo = simulation.promise.rpo.total_seconds()
     retry = max(30.0, rpo / 15)
     goods, outages = simulation.goods, _blocking(simulation.world.outages)

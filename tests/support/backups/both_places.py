@@ -150,7 +150,7 @@ class BothPlaces:
     # --- the result ---
 
     def expect(self, *findings: str, held: Iterable[int] = ()) -> None:
-        """Assert that both destinations have exactly these findings and retention holds."""
+        """Assert that both destinations have exactly these findings about data loss and these retention holds."""
         seen = self.seen()
         assert seen == dict.fromkeys(PLACES, Seen(set(findings), set(held))), f"night {self._night}: {seen}"
 

@@ -127,8 +127,8 @@ class SimulatedClock:
 class StoredBackup:
     """A simulated backup.
 
-    `wall` is the time at which the cluster was read according to the wall clock, and `true` is the same moment in
-    actual elapsed time. `stored` and `verified` record when the backup was stored and last verified.
+    `wall` is the time at which the cluster was read according to the wall clock, and `true` is the actual elapsed time
+    at which the read finished. `stored` and `verified` record when the backup was stored and last verified.
     """
 
     number: int

@@ -84,7 +84,7 @@ class FollowerThread:
         self._thread.start()
 
     def reach(self, client: Client, *, more: int = 0) -> int:
-        """Wait until all changes up to the current revision are stored in the repository, and return that revision."""
+        """Wait until all changes up to the current revision plus `more` are stored in the repository, and return that revision."""
         wanted = int(client.kv.range(b"nobody").header.revision) + more
         self.until(lambda status: status.stored >= wanted)
         return wanted

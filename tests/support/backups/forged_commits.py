@@ -178,8 +178,8 @@ class Forger:
     def _false_run(
         self, lineage: str, row: Sequence[RunReference], *, almost: bool | None = None
     ) -> tuple[RunReference, tuple[SlotReference, ...]]:
-        """Forge a merged data file that is encrypted for all recipients. In some cases, only the reference to the file
-        is created, and the file itself is not stored.
+        """Forge a merged data file, which is encrypted for all recipients if the repository is encrypted. In some
+        cases, only the reference to the file is created, and the file itself is not stored.
 
         By default, half of the forgeries simulate an attacker who can read the original files. Such a file fits
         correctly between the files before and after it, but is missing one record.

@@ -31,7 +31,7 @@ def _trust(trust: Trust, repository: str, previous: str, root: SigningKey, *_: A
 
 @contextmanager
 def creating_format_1() -> Iterator[None]:
-    """Make this process write repository descriptions and trust documents in format 1."""
+    """Make this process write repository descriptions, and trust documents without roles, in format 1."""
     with (
         mock.patch("backstay.repository.repository.encode_description", _description),
         mock.patch("backstay.repository.repository.encode_trust", _trust),

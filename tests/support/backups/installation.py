@@ -47,7 +47,9 @@ _WAIT_SECONDS = 120
 
 @dataclass(frozen=True)
 class Backup:
-    """A backup reported by a scheduled run. `written` is the value of the etcd key `/written` at the time of the backup."""
+    """A backup taken on the test host. `written` is the value of the etcd key `/written` at the time of the backup, or
+    empty if that value is unknown.
+    """
 
     id: str
     time: datetime
@@ -211,7 +213,7 @@ class Installation(UnitRunner):
     def live_until(self, end: datetime) -> None:
         """Run the backup service whenever a backup is due, and once more at `end`.
 
-        After a failure, the next attempt is at least six hours later.
+        After a failure, the next backup is not due for at least six hours.
         """
         while (due := self.history.next_run + timedelta(seconds=1)) < end:
             self._run_at(due)

@@ -33,7 +33,7 @@ def maintained_history(seed: int, directory: Path, rounds: int) -> MaintainedRep
 
 
 def maintain(repo: MaintainedRepository, source: random.Random) -> set[str]:
-    """Perform one random maintenance operation and return the IDs of the backups that it deleted."""
+    """Perform at most one random maintenance operation and return the IDs of the backups that it deleted."""
     what, catalogue = source.random(), repo.catalogue()
     if what < 0.3:
         going = [each for each in catalogue.points[:-1] if source.random() < 0.5]

@@ -1,7 +1,7 @@
-"""Builds a repository with two weeks of backups of a Kubernetes cluster whose `production` namespace was deleted
-yesterday.
+"""Builds a repository with six-hourly backups of a Kubernetes cluster whose `production` namespace was deleted before
+the last three backups.
 
-The data comes from the golden snapshot `k1.37.2-disaster`, whose few minutes of history are spread over two weeks.
+The data comes from the golden snapshot `k1.37.2-disaster`, whose few minutes of history are spread over the backups.
 """
 
 import lzma

@@ -57,8 +57,8 @@ class ProtectedHost:
             assert self.run("init", "near", "--new-identity", self.key, "--recovery-kit", self.kit) == 0, self.err
 
     def run(self, *words: str | Path | int) -> int:
-        """Run a command and return its exit status. Its stdout is stored in `out`, and its stderr is stored in `err` as
-        a single line.
+        """Run a command and return its exit status. If output is being captured, its stdout is stored in `out`, and its
+        stderr is stored in `err` as a single line.
         """
         status = run([str(word) for word in words], self.environment)
         if self._capture is not None:

@@ -123,7 +123,9 @@ class Cluster:
         return {key: item.value for key, item in self._newest.items()}
 
     def entries(self) -> Iterator[tuple[bytes, bytes, bytes]]:
-        """Yield (bucket, key, value) tuples for all buckets other than `key`."""
+        """Yield (bucket, key, value) tuples for all buckets other than `key`. Each bucket starts with a tuple whose key
+        and value are empty.
+        """
         contents: dict[bytes, list[Element]] = {name: [] for name in schema.BUCKETS if name != schema.KEY}
         contents[schema.META].append((schema.CONSISTENT_INDEX, schema.encode_u64(self.revision + 10)))
         if self.compact_revision >= 0:

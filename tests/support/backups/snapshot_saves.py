@@ -28,7 +28,7 @@ OWN_ID, OTHER_ID = MemberId(0xA1), MemberId(0xB2)
 
 
 class Chunk(NamedTuple):
-    """A replacement for `etcd.snapshot_stream.SnapshotChunk` with the same fields."""
+    """A replacement for `etcd.services.snapshot_stream.SnapshotChunk` with the same fields."""
 
     remaining_bytes: int
     blob: bytes

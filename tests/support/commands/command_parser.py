@@ -14,7 +14,7 @@ from backstay.cli.invocation import Invocation
 
 
 def backstay_lines(line: str) -> Iterator[list[str]]:
-    """Yield the arguments of each backstay invocation in a shell line."""
+    """Yield the arguments of each command in a shell line that starts with `backstay` or `sudo backstay`."""
     for call in re.split(r"\||&&| &(?= |$)|;|<\(|\$\(", line):
         before, found, arguments = call.partition("backstay ")
         if found and not before.strip(" $").replace("sudo", "").strip():

@@ -4,8 +4,8 @@
         ...run commands...
     assert not look.seen
 
-The observer repeatedly scans the command lines and environments of all processes and every file under `places`.
-Switching to another user requires root, and `CAN_BE_STARTED` indicates whether that is possible.
+The observer repeatedly scans the command lines and environments of all processes and the first 4 MiB of every file
+under `places`. Switching to another user requires root, and `CAN_BE_STARTED` indicates whether that is possible.
 """
 
 import json

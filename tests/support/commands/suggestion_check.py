@@ -43,7 +43,7 @@ ONLY_THE_PERSON_KNOWS = {
     "a confirmation, which must be typed": "--cluster-name MEMBER-NAME",
     "what another command prints first": "--plan HASH, --seen LINE, --before ID",
 }
-"""The placeholders that are always allowed in suggested commands, grouped by the reason that only the user knows the value."""
+"""The placeholders that are allowed in suggested commands, grouped by the reason that only the user knows the value."""
 _JUSTIFIED = {each for listed in ONLY_THE_PERSON_KNOWS.values() for each in listed.split(", ")}
 _SUBJECTS = {"REPO", "SOURCE", "FILE", "DIR", "--cluster NAME", "--from DIR", "--roll-forward DIR", "--directory DIR"}
 """Placeholders that a suggested command may contain only if the command that prints the suggestion does not know the

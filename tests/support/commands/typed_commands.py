@@ -1,5 +1,5 @@
-"""Runs a suggested command in a shell exactly as printed. All executables, and the shell builtin `kill`, are replaced
-with stubs that only record their arguments.
+"""Runs a suggested command in a shell exactly as printed. All executables that would be looked up in `PATH`,
+`/usr/local/bin/etcd` and the shell builtin `kill` are replaced with stubs that only record their arguments.
 
     arguments_of("sudo mv 'a b' c && ssh cp2 sudo reboot", tmp_path) == [["mv", "a b", "c"], ["reboot"]]
 """

@@ -164,7 +164,7 @@ class Page:
         self._loaded()
 
     def press(self, key: str, *, loads: bool = False) -> None:
-        """Press Tab, Enter or an arrow key. If `loads` is set, wait for the next page to load."""
+        """Press Tab, Enter, or the left or right arrow key. If `loads` is set, wait for the next page to load."""
         codes = {"Tab": 9, "Enter": 13, "ArrowLeft": 37, "ArrowRight": 39}
         text = {"text": "\r"} if key == "Enter" else {}
         if loads:
@@ -217,7 +217,9 @@ class Page:
         path.write_bytes(base64.b64decode(found["data"]))
 
     def complaints(self) -> list[str]:
-        """Return the errors and Content Security Policy violations logged since the last navigation."""
+        """Return the messages that the browser has logged since the last navigation, such as errors and Content
+        Security Policy violations.
+        """
         self.evaluate("1")
         return [
             each["params"]["entry"]["text"] for each in self._browser.events if each.get("method") == "Log.entryAdded"

@@ -13,7 +13,9 @@ def text_of(body: str) -> str:
 
 
 def values_of_secrets(console: ConsoleClient) -> list[str]:
-    """Return the values of the Secret `opaque`, read directly from the data source rather than from the console's pages."""
+    """Return the values of the Secret `opaque`, except very short ones. They are read directly from the data source
+    rather than from the console's pages.
+    """
     site = console.console._site
     (dataset,) = site.datasets.values()
     with site.objects(dataset, "latest", 0) as objects:

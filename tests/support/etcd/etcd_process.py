@@ -41,7 +41,9 @@ CHEAP_PASSWORDS = "--bcrypt-cost=4"
 
 
 class EtcdFailed(AssertionError):
-    """Raised when etcd exits unexpectedly or does not respond. The message usually includes the last lines of etcd's log."""
+    """Raised when etcd exits unexpectedly or does not respond, or when a command or operation on it fails. The message
+    usually includes the last lines of etcd's log.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -238,7 +240,9 @@ class EtcdProcess:
             raise EtcdFailed(f"{self} did not end within {seconds:.0f} s\n{self.log_tail()}") from error
 
     def stop(self) -> None:
-        """Send SIGTERM and wait for the process to exit. Does nothing if the process is not running."""
+        """Send SIGTERM and wait for the process to exit, killing it if it does not exit in time. Does nothing if the
+        process is not running.
+        """
         if self.running and self._process:
             self._process.terminate()
             try:

@@ -10,7 +10,9 @@ NAMES = ("snapshot save", "snapshot restore", "snapshot rotate", "backup", "rest
 
 
 def contended(name: str, pairs: int, kills: int, seed: int, place: Path) -> dict[str, int]:
-    """Run `tests.support.faults.contention` in a subprocess, assert that it succeeds and return its outcome counts."""
+    """Run `tests.support.faults.contention` in a subprocess, assert that it succeeds and return its outcome counts,
+    except `killed`.
+    """
     command = [
         sys.executable,
         "-m",

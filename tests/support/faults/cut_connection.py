@@ -65,7 +65,9 @@ class CutConnection:
         return f"http://127.0.0.1:{self._server.server_port}"
 
     def run(self, command: Sequence[str], writes: int) -> int:
-        """Run `command` and return its exit status. The command is killed if it sends more than `writes` write requests."""
+        """Run `command` and return its exit status. The command is killed if it sends more than `writes` write
+        requests, not counting dry runs and access reviews.
+        """
         with self._lock:
             self._left = writes
             self._process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)

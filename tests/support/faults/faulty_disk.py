@@ -100,7 +100,7 @@ class DyingDisk(CountingDisk):
     """A disk that simulates a crash. At operation number `dying`, it terminates the process without cleanup, with exit
     status `DEAD`.
 
-    If that operation is a write, only the first half of the data is written, unless `after` is true.
+    If that operation is a call to `write`, only the first half of the data is written, unless `after` is true.
     """
 
     def __init__(self, dying: int, *, after: bool = False) -> None:

@@ -41,7 +41,7 @@ def cut_after(sent: int) -> Behaviour:
 
 
 def answer(status: int, body: bytes, times: int = -1) -> Behaviour:
-    """Make the proxy respond to HTTP requests with `status` and `body` instead of forwarding them."""
+    """Return a proxy behaviour that responds to HTTP requests with `status` and `body` instead of forwarding them."""
     return Behaviour("answer", status=status, body=body, times=times)
 
 
@@ -66,7 +66,7 @@ class FaultyProxy:
 
     @property
     def answered(self) -> int:
-        """The number of requests that the proxy has responded to without forwarding them."""
+        """The number of requests that the proxy has responded to without forwarding them since the last call to `behave`."""
         return self._answered
 
     @property

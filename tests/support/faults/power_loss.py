@@ -7,7 +7,7 @@
 
 A `RecordedDisk` performs real I/O in `root` and records each operation. `images` replays the operations and, after each
 one, writes out the states that the file system could have after a crash. Unsynced file data may be present, lost or
-torn at sector boundaries. Unsynced directory changes may be lost, but are not reordered.
+torn at sector boundaries. Unsynced directory changes may be lost, but are not reordered within a directory.
 """
 
 import os

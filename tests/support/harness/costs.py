@@ -38,7 +38,7 @@ class Watch:
 
 
 def processor_time() -> float:
-    """Return the CPU time in seconds used by this process and its terminated children."""
+    """Return the CPU time in seconds used by this process and by the terminated children that it has waited for."""
     used = [resource.getrusage(who) for who in (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN)]
     return sum(each.ru_utime + each.ru_stime for each in used)
 

@@ -117,7 +117,9 @@ def is_older(version: str) -> bool:
 
 
 def each_release(versions: Sequence[str] = VERSIONS) -> list[Any]:
-    """Return the etcd releases as test parameters. Older releases only run in `make soak`, except for tests in `tests/formats`."""
+    """Return the etcd releases as test parameters. For most tests outside `tests/formats`, older releases only run in
+    `make soak`.
+    """
     return [pytest.param(each, marks=[pytest.mark.older_etcd] if is_older(each) else []) for each in versions]
 
 

@@ -46,7 +46,9 @@ class StatementCoverage:
 
 
 def _lines_of(node: ast.AST) -> set[int]:
-    """Return the first line number of each statement in `node`, excluding docstrings and the bodies of nested functions."""
+    """Return the first line number of each statement in `node`, excluding docstrings, `assert_never` calls and the
+    bodies of nested functions.
+    """
     lines = set()
     for child in ast.iter_child_nodes(node):
         is_exempt = isinstance(child, ast.Expr) and ast.unparse(child).startswith(("'", '"', "assert_never("))

@@ -1,7 +1,6 @@
 """The control-plane files of a host for each Kubernetes distribution, keyed by path.
 
-Files whose content is irrelevant contain their own path. Non-default locations are used wherever the distribution
-allows them.
+Files whose content is irrelevant contain their own path. Many of the files are in non-default locations.
 """
 
 from collections.abc import Callable, Mapping

@@ -51,8 +51,8 @@ class Installer:
     encryption_file: str = ""
 
     def flags_of(self, name: str, address: str, members: str, *, joins: bool) -> dict[str, str]:
-        """Return the etcd flags for one member. `members` is the value for `--initial-cluster`. If `joins` is true, the
-        member is configured to join an existing cluster.
+        """Return the etcd flags for one member. `members` lists the members in the format of `--initial-cluster`. If
+        `joins` is true, the member is configured to join an existing cluster.
         """
         words = self.flags.format(name=name, address=address, members=members, pki=self.pki).split()
         flags = dict(word.split("=", 1) for word in words) | {"name": name}

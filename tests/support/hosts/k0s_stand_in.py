@@ -4,8 +4,8 @@ behaviour:
 * etcd accepts clients only on 127.0.0.1 and runs as a dedicated user. Key files are set to mode 0640 on each start.
 * A controller without a database joins with its token and exits if the token has expired. Without a token, it creates a
   new cluster.
-* The API server starts once etcd is healthy. A namespace is then created for each manifest, and namespaces without a
-  manifest are deleted.
+* The API server starts once etcd is healthy. If there are any manifests, a namespace is then created for each, and
+  namespaces without a manifest are deleted.
 """
 
 import contextlib
@@ -81,7 +81,9 @@ def serve_api() -> None:
 
 
 def apply_manifests() -> None:
-    """Keep the namespaces in sync with the manifest files. Each file represents the namespace with the same name."""
+    """Keep the namespaces in sync with the manifest files, as long as there is at least one. Each file represents the
+    namespace with the same name.
+    """
     applied = None
     while True:
         wanted = {path.stem for path in (DATA / "manifests").glob("*/*.yaml")}

@@ -24,18 +24,17 @@ NOW = 1_700_000_000
 
 
 class Past(NamedTuple):
-    """The snapshots and data directories produced by one host. `place` contains them, and `revisions` maps their names
-    to revisions.
+    """The snapshots and data directories produced by one host. `place` contains them, and `revisions` maps most of
+    their names to revisions.
 
     * `born`, `young.db`: the data directory of a new cluster, and an early backup of it.
     * `first.db`, `last.db`: two backups taken after the cluster was restored, so its WAL does not go back to its first
       start.
     * `crashed`: the cluster's data directory, `LATE` writes after the last backup.
     * `raised.db`: a test restore of `first.db` with a bumped revision.
-    * `empty`, `empty.db`: a cluster that started on the wiped disk and has renewed its Leases many times, and its
-      backup.
+    * `empty`, `empty.db`: a cluster that started on the wiped disk and has renewed a Lease many times, and its backup.
     * `used`, `used.db`: the same cluster after a user created one object.
-    * `filled.db`: the same cluster after a user created as many objects as the old cluster had.
+    * `filled.db`: the same cluster after a user created `ORDERS` more objects.
     * `keys/`: a repository with the same backups as `first.db`, `last.db` and `empty.db`.
     """
 

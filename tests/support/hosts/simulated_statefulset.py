@@ -163,7 +163,9 @@ class SimulatedStatefulSet:
         assert wait_until(lambda: len(self.pods) == self.size, SystemClock(), timeout=_WAIT_SECONDS)
 
     def run(self, *words: str | Path, kill: str = "", crash: str = "") -> tuple[int, Any]:
-        """Run a backstay command and return its exit status and its parsed JSON result or error."""
+        """Run a backstay command and return its exit status and its parsed JSON result or error, which is None if the
+        command was killed.
+        """
         done = self._run((*words, "--quiet", "-o", "json"), subprocess.PIPE, KILL=kill, CRASH=crash)
         sys.stdout.write(f"$ backstay {words}\n{done.stderr}{done.stdout}\n")
         return done.returncode, json.loads(

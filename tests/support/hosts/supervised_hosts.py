@@ -67,8 +67,8 @@ class Printed(NamedTuple):
 
 
 class Host(ABC):
-    """The base class of simulated hosts. Mock commands listed in `failing` exit with an error, and those listed in
-    `stuck` hang.
+    """The base class of simulated hosts. Mock commands listed in `failing` exit with an error and those listed in
+    `stuck` hang, unless a subclass handles the call itself.
     """
 
     service: str

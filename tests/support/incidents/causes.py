@@ -1,5 +1,5 @@
-"""The test cases for `tests/recovery/test_doctor_causes.py`. Each is a reason why etcd fails to start, with a function
-that injects the fault into a host.
+"""The test cases for `tests/recovery/test_doctor_causes.py`. Each is a reason why etcd fails to start or to serve
+requests, with a function that injects the fault into a host.
 """
 
 import contextlib

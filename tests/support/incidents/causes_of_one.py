@@ -1,4 +1,6 @@
-"""The reasons why one member of a running cluster fails to start. Each scenario breaks cp3 while cp1 and cp2 stay healthy."""
+"""The reasons why one member of a running cluster fails to start or to serve requests. Each scenario breaks cp3 while
+cp1 and cp2 stay healthy.
+"""
 
 import shutil
 import subprocess
@@ -20,7 +22,8 @@ class OneOfThree(NamedTuple):
     """A failure scenario for one member of three.
 
     `breaks` injects the fault into cp3 while it is stopped. After cp3 restarts, `doctor` must report `cause` there, and
-    its suggested command must repair the member. `in_log` is the text expected in etcd's log, if any.
+    its suggested command must repair the member unless `is_a_choice` is set. `in_log` is the text expected in etcd's
+    log, if any.
     """
 
     number: int

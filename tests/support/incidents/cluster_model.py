@@ -205,7 +205,9 @@ class World:
 
     @property
     def has_lost_backup(self) -> bool:
-        """Whether the members have lost their data and a backup exists as evidence of that loss."""
+        """Whether the members have lost their data and a backup, or a data directory that was moved aside, exists as
+        evidence of that loss.
+        """
         return self.store is Store.EMPTIED and self.backup is not Backup.NONE
 
     def serves(self, host: Host) -> bool:

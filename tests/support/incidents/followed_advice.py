@@ -232,8 +232,8 @@ def changes_something(line: str) -> bool:
 
 
 def values_below(root: Path) -> set[bytes]:
-    """Return the acknowledged test values found in any database, WAL or snapshot under the host's /var, including files
-    that were moved.
+    """Return the acknowledged test values found in the first 4 MiB of any database, WAL or snapshot under the host's
+    /var, including files that were moved.
     """
     found: set[bytes] = set()
     for directory, _, names in os.walk(root / "var"):
@@ -245,7 +245,9 @@ def values_below(root: Path) -> set[bytes]:
 
 
 def files_below(root: Path) -> dict[str, object]:
-    """Return the mode, owner and content of every file and directory under `root`, except those that change whenever etcd runs."""
+    """Return the mode, owner and content of every file and directory under `root`, except those that change whenever
+    etcd or backstay runs.
+    """
     found: dict[str, object] = {}
     for directory, directories, names in os.walk(root):
         for path in (Path(directory, name) for name in (*directories, *names)):

@@ -50,7 +50,8 @@ def small_disk(place: Path) -> Iterator[bool]:
 
 
 def fill_disk(plane: ControlPlane) -> set[bytes]:
-    """Fill the disk with an unrelated file, write to etcd until it fails, then pause the kubelet and kill all pods.
+    """Fill the test disk, if it is mounted, with an unrelated file. Write to etcd until it fails, then pause the
+    kubelet and kill all pods.
 
     Return the keys whose writes were acknowledged. If etcd crashed partway through a WAL record, the partial record is
     erased.

@@ -7,8 +7,8 @@ _UNBROKEN = re.compile(r"NEXT: .*| +\(?`[^`]+`\S*|.{7}\S+")
 
 
 def excess_of(screen: str, *, members: int) -> str:
-    """Describe how `screen` exceeds the size limits, or return "" if it fits. Lines with a command or path may be
-    wider, because these are not wrapped.
+    """Describe how `screen` exceeds the size limits, or return "" if it fits. Lines that consist of a single command or
+    path may be wider, because these are not wrapped.
     """
     lines = screen.rstrip().splitlines()
     if len(lines) > (30 if members == 1 else 40):

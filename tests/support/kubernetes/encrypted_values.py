@@ -1,5 +1,5 @@
 """Builds EncryptionConfigurations and encrypts values the way the API server does. Encryption keys are specified as
-`aescbc:NAME:LETTER`.
+`PROVIDER:NAME:LETTER`, such as `aescbc:key1:a`.
 """
 
 import base64

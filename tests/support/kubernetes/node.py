@@ -72,7 +72,9 @@ class Node(threading.Thread):
             self._end_deleted({each["metadata"]["name"] for each in pods})
 
     def _beat(self) -> None:
-        """Send a heartbeat that reports the node as Ready. The controllers taint a node after 40 seconds without one."""
+        """Send a heartbeat that reports the node as Ready. The controllers taint a node after 40 to 50 seconds without
+        one, depending on the Kubernetes release.
+        """
         now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
         ready = {
             "type": "Ready",
@@ -163,7 +165,7 @@ class Node(threading.Thread):
         return {key: base64.b64decode(text) for key, text in data.items()}
 
     def _update(self, path: str, status: dict[str, Any]) -> None:
-        """Update an object's status, ignoring conflicts and deleted objects because the next poll tries again."""
+        """Update an object's status. The update is dropped if it conflicts with another write or the object has been deleted."""
         try:
             found = self._api.read(path)
             self._api.replace(path, {**found, "status": {**found.get("status", {}), **status}})

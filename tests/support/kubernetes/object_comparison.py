@@ -22,7 +22,9 @@ def family(name: Name, each: Json) -> Name | None:
 
 
 def compare(before: State, after: State) -> dict[Name, object]:
-    """Return the differences between two states, except those documented in docs/reference/kubernetes-sources.md."""
+    """Return the differences between two states, except those documented in docs/reference/kubernetes-sources.md.
+    Objects that exist only in `after` are ignored.
+    """
     uids = {each["metadata"]["uid"] for each in after.values()}
     wrong: dict[Name, object] = {}
     families = [Counter(family(name, each) for name, each in state.items()) for state in (before, after)]

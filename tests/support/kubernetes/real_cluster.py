@@ -28,7 +28,9 @@ FIGURES = "figures"
 _SHORT_LIVED = re.compile(
     r"/registry/(events|leases|masterleases|pods|apiextensions|secrets/kube-system/(bootstrap|kubeadm-certs))|compact_rev_key"
 )
-"""Matches keys that Kubernetes creates and deletes automatically, such as bootstrap tokens."""
+"""Matches keys that are ignored when looking for lost data. Kubernetes creates and deletes most of them automatically,
+such as bootstrap tokens.
+"""
 _TIMED_REQUESTS = (
     "api '/readyz?request=[1-9999]' --rate 3/s --output /dev/null --no-show-error "
     "--write-out '%{stderr}%{http_code} %{time_total}\\n' 2>&1 | grep '^[0-9]'"
@@ -120,7 +122,7 @@ class Host:
         self.until(self.readiness)
 
     def stored_keys(self) -> set[str]:
-        """Return the keys in etcd, excluding short-lived keys that Kubernetes manages automatically."""
+        """Return the keys in etcd, excluding those that match `_SHORT_LIVED`."""
         listed = self.until("ectl get '' --prefix --keys-only --dial-timeout 3s --command-timeout 10s")
         return {key for key in listed.split() if not _SHORT_LIVED.match(key)}
 

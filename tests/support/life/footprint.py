@@ -90,8 +90,8 @@ def _is_within(name: str, pattern: str) -> bool:
 
 @contextlib.contextmanager
 def watched_reserve(machines: Iterable[Machine]) -> Iterator[list[str]]:
-    """Monitor disk space during the block, and yield a list of machine names. A machine is added if the free space
-    reserved for etcd shrinks by more than `_NOTES_BYTES`, even briefly.
+    """Monitor disk space during the block, and yield a list of machine names. A machine is added, and monitoring stops,
+    if the free space reserved for etcd shrinks by more than `_NOTES_BYTES`, even briefly.
     """
     disks = {machine.name: machine.path("/var/lib") for machine in machines}
     before = {name: _free_reserve(disk) for name, disk in disks.items()}

@@ -1,12 +1,12 @@
 """Executes a lifecycle plan and checks four guarantees, based on exit statuses, alerts, files and Kubernetes responses.
-After each event, the referee in `tests.support.referee` also checks backstay's messages.
+For most events, the referee in `tests.support.referee` also checks backstay's messages.
 
 1. An OK status is reliable: once `status` has exited with 0, the cluster can be recovered even if all machines are
    destroyed.
 2. Every alarm clears after at most three suggested commands and the next scheduled run.
 3. Routine events do not send alerts, and incidents do.
-4. After each step, even a killed one, the disk space reserved for etcd is untouched, and the manual lists every file
-   and whether it holds plaintext Secrets.
+4. After each step, even a killed one, the manual lists every file and whether it holds plaintext Secrets. Only
+   recoveries and repairs may use the disk space reserved for etcd.
 """
 
 import contextlib

@@ -155,7 +155,7 @@ class StockCluster:
         return machine
 
     def _start(self, name: str) -> None:
-        """Start etcd on a machine, keeping only the logs of its last two starts as the kubelet does."""
+        """Start etcd on a machine. If each start has a separate log, keep only the last two, as the kubelet does."""
         installer = self._installer
         machine = self.machines[name]
         log = installer.log.format(name=name, start=self._starts[name])

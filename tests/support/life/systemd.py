@@ -123,7 +123,9 @@ class Systemd:
 
 
 def _sandbox(settings: defaultdict[str, list[str]]) -> str:
-    """Return shell commands that restrict a service's write access to the directories listed in its unit."""
+    """Return shell commands that restrict the write access of a service with `ProtectSystem=strict` to /tmp, /var/tmp
+    and the directories listed in its unit.
+    """
     state = [f"/var/lib/{name}" for name in settings["StateDirectory"]]
     writable = [*state, *(path.lstrip("-") for path in settings["ReadWritePaths"])]
     steps = [f"mkdir -p -m 700 {path}" for path in state]

@@ -20,7 +20,9 @@ QUESTIONS = ("key-unavailable", "source-unclear")
 
 
 def printed_commands(text: str) -> Iterator[str]:
-    """Yield the first command of each suggested next step, if it can be run as is and has no prerequisites."""
+    """Yield the first backstay command of each suggested next step, if it can be run as is, has no prerequisites and
+    does not run indefinitely.
+    """
     for step in _LABELLED.findall(text):
         words = " ".join(without_note(step).split())
         found = _COMMAND.search(words)

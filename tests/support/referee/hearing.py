@@ -69,8 +69,9 @@ class Referee:
         *,
         runs_timer: bool = True,
     ) -> list[Statement]:
-        """Trigger a scheduled run, then check what backstay reports. This covers the new alerts and the output of each
-        reporting command in `speakers`, run on each of `hosts` (by default all hosts). Return the collected statements.
+        """Trigger a scheduled run unless `runs_timer` is false, then check what backstay reports. This covers the new
+        alerts and the output of each reporting command in `speakers`, run on each of `hosts` (by default all hosts).
+        Return the collected statements.
         """
         if runs_timer:
             self._stage.run_timer()

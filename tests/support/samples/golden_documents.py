@@ -1,6 +1,7 @@
-"""Generates a golden repository with every document type and every optional field. See tests/data/repository/README.md.
+"""Generates a golden repository with most document types and their optional fields. See
+tests/data/repository/README.md.
 
-python -m tests.support.samples.golden_documents FILE
+    python -m tests.support.samples.golden_documents FILE
 """
 
 import json
@@ -51,7 +52,7 @@ ENTRIES = (
 
 
 def documented_repository() -> SampleRepository:
-    """Return an unencrypted in-memory repository that contains every document type."""
+    """Return an unencrypted in-memory repository that contains most document types."""
     repo = SampleRepository(plaintext=True)
     repo.public = PUBLIC
     point = repo.back_up(small_history()).manifest

@@ -1,5 +1,5 @@
-"""Generates a golden repository whose operations record contains every kind of entry:
-`python -m tests.support.samples.golden_record DIRECTORY`.
+"""Generates a golden repository whose operations record contains entries for backups, status changes, restore tests,
+history breaks, recoveries and deletions: `python -m tests.support.samples.golden_record DIRECTORY`.
 """
 
 import sys

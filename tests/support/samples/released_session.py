@@ -66,8 +66,8 @@ accept_warnings = ["disk-low"]
 keep_changes = "7d"
 keys_elsewhere = false
 """
-"""A configuration that uses every released setting except those for certificates and control-plane files, which need
-additional files.
+"""A configuration that uses most released settings. The settings for certificates and control-plane files are omitted
+because they need additional files.
 """
 
 

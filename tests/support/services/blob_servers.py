@@ -1,7 +1,7 @@
 """Real storage servers on the loopback interface: versitygw, MinIO and rclone (S3), Azurite (Azure) and OpenSSH's sshd
 (SFTP).
 
-Each server is private to one test, stores its files in a temporary directory and stops when the test finishes.
+Each server stores its files in a temporary directory and stops when its `with` block exits.
 """
 
 import hashlib

@@ -3,7 +3,7 @@ Vault mock is for use when the real engine is unavailable.
 
 Both keep AES-256-GCM keys in memory and bind each ciphertext to its context, as the real services do. `AwsKmsStandIn`
 also recomputes botocore's signature, to check that each request is signed for the correct region and service. Both
-mocks log authenticated calls in `requests`.
+mocks log authorised calls in `requests`.
 """
 
 import base64

@@ -1,4 +1,4 @@
-"""A blob store wrapper that measures the calls, bytes, failures and time of each operation.
+"""A blob store wrapper that measures the calls, bytes, failures and time of each operation in `OPERATIONS`.
 
 The counts are returned as `Usage` values. Place the wrapper inside `RetryingStore` to count attempts, or outside it to
 count the callers' requests.

@@ -6,7 +6,7 @@ use pyo3::types::{PyDict, PyString};
 /// Tags below this limit are looked up by direct indexing. Very few fields have a higher tag.
 const QUICK_TAGS: usize = 512;
 
-/// The way in which a field is decoded. The numeric codes are defined by `Kind` in `plan.py`.
+/// The way in which a field is decoded. The numeric codes are defined by `StepKind` in `plan.py`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     Int { keeps_zero: bool },

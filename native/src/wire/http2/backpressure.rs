@@ -25,8 +25,8 @@ impl Session {
         }
     }
 
-    /// Dispatches postponed calls, oldest first, if the client has caught up. Returns `true` if any calls were
-    /// dequeued.
+    /// Dispatches postponed calls, oldest first, while the client has caught up and is below the limit on unhandled
+    /// calls. Returns `true` if any calls were dequeued.
     pub(super) fn start_postponed(&mut self) -> bool {
         let before = self.postponed.len();
         while !self.postponed.is_empty() && !self.is_behind() && !self.is_ahead() {

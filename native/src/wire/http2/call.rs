@@ -10,8 +10,8 @@ use bytes::Bytes;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// The fixed overhead of a call in bytes. It is added to the size of the call's data when enforcing the memory limit
-/// for incomplete requests.
+/// The fixed overhead of a call in bytes. It is added to the size of the call's data when enforcing the memory limits
+/// for incomplete requests and undelivered responses.
 pub(super) const CALL_BYTES: usize = 512;
 
 /// The state of one HTTP/2 stream.

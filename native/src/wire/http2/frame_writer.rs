@@ -13,7 +13,7 @@ use crate::wire::status::Status;
 use crate::wire::stream_events;
 use bytes::{Buf, Bytes};
 
-/// The maximum number of bytes buffered for the socket. Additional data stays queued on its stream.
+/// The approximate limit on the number of bytes buffered for the socket. Additional data stays queued on its stream.
 pub(super) const SEND_BUFFER_BYTES: usize = 256 << 10;
 /// The low-water mark in bytes. Python is asked for more messages when a stream's queued data falls to this size.
 const PRODUCED: usize = 64 << 10;
@@ -136,7 +136,8 @@ impl Session {
         }
     }
 
-    /// Adds a stream to the ready queue if it has something to send, and wakes the connection task.
+    /// Adds a stream to the ready queue if it has something to send and is not blocked by flow control, and wakes the
+    /// connection task.
     pub(super) fn make_ready(&mut self, stream: u32) {
         let Some(call) = self.calls.get_mut(&stream) else {
             return;
@@ -272,8 +273,8 @@ impl Session {
         }
     }
 
-    /// Reports that a call has completed, and removes it. This runs after the call's final frame has been written (see
-    /// `turn`).
+    /// Removes a call after its final frame has been written (see `turn`). A streaming call is also reported as
+    /// completed.
     fn finish_stream(&mut self, stream: u32, status: &Status) {
         let request = self.calls.get(&stream).map(|call| &call.request);
         if let Some(RequestState::Stream(own, _)) = request {

@@ -24,7 +24,7 @@ const MOST_MEMORY: usize = 2000;
 /// The cost of a step is checked only if it sends at least this many bytes. A shorter step could look too expensive per
 /// byte, because a single frame may complete work that many earlier frames started.
 const SHORTEST_STEP: usize = 1000;
-/// The maximum number of bytes that a client sends.
+/// The number of bytes after which a client stops sending.
 const LONGEST: usize = 256 << 10;
 /// The number of generated clients (recipes) that the search keeps. It keeps this many that cause the most work, and
 /// this many that use the most memory.
@@ -35,7 +35,8 @@ const KEPT: usize = 8;
 enum Step {
     /// A HEADERS frame that starts a new call to the given method.
     Open { method: usize, end_stream: bool },
-    /// A HEADERS frame that references a large dynamic table entry the given number of times.
+    /// A HEADERS frame that adds a large dynamic table entry, followed by one that references the entry the given
+    /// number of times.
     IndexedFields(usize),
     /// A complete message of the given length on the newest stream.
     Message(usize),
@@ -50,7 +51,7 @@ enum Step {
     Reset,
     /// A frame of the given type whose payload is irrelevant.
     Other(u8),
-    /// The server responds to all pending calls, and the client reads the responses.
+    /// The server handles up to 1,000 pending calls and events, and writes the responses.
     Answers,
 }
 

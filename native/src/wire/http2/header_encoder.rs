@@ -114,7 +114,7 @@ impl HeaderEncoder {
             self.0 = Table::Unused;
         }
         write(out, &mut self.0);
-        // `LONGEST_MESSAGE` keeps the length below the maximum frame size.
+        // For gRPC responses, `LONGEST_MESSAGE` keeps the length below the maximum frame size.
         let length = out.len() - start - HEADER_BYTES;
         out[start + 1..start + 3].copy_from_slice(&(length as u16).to_be_bytes());
     }

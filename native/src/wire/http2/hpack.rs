@@ -205,8 +205,8 @@ impl Default for Decoder {
 }
 
 impl Decoder {
-    /// Decodes a header block and passes its fields to `take`. Returns the size of the header list (RFC 9113, section
-    /// 10.5.1).
+    /// Decodes a header block and passes its fields to `take`, although fields that this crate does not use may be
+    /// skipped. Returns the size of the header list (RFC 9113, section 10.5.1).
     pub fn read(
         &mut self,
         block: &[u8],

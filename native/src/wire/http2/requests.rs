@@ -336,7 +336,8 @@ impl Session {
         Ok(())
     }
 
-    /// Removes a call after the client has cancelled it or disconnected.
+    /// Removes a call because the client has cancelled it or disconnected, or because the server is resetting its
+    /// stream.
     pub(super) fn cancel(&mut self, stream: u32) {
         let Some(call) = self.remove(stream) else {
             return;

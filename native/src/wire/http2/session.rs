@@ -62,7 +62,7 @@ pub struct Session {
     /// Calls that are postponed until the client has read more of its responses.
     pub(super) postponed: VecDeque<u32>,
     pub(super) ping_policy: PingPolicy,
-    /// The `:authority` of the most recent call.
+    /// The `:authority` of the most recent call. It is tracked only if `Options::tells_authority` is set.
     pub(super) authority: Bytes,
     /// The total size of all incomplete requests in bytes.
     pub(super) incomplete: usize,
@@ -196,8 +196,8 @@ impl Session {
         self.counted = now;
     }
 
-    /// Returns `true` if the client's incomplete requests exceed the memory limit. Each connection can always buffer
-    /// one full-size message, regardless of what other connections have sent.
+    /// Returns `true` if the client's incomplete requests exceed the memory limit. Each connection can always use about
+    /// as much memory as one full-size message, regardless of what other connections have sent.
     pub(super) fn exceeds_room(&self) -> bool {
         let own = self.incomplete_bytes();
         own > self.shared.options.message_bytes + CALL_BYTES && own > self.shared.inbox.room()

@@ -28,12 +28,12 @@ from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry.redaction import MASK
 
 WAIT_SECONDS = 20.0
-"""The overall timeout for delivering a message to a receiver."""
+"""The overall timeout for one attempt to deliver a message to a receiver."""
 _SENDMAIL_PATH = "/usr/sbin:/usr/lib:/usr/bin"
 _SHORTEST_MASKED = 6
 _MAIL_PORT = 25
 _TLS_PORT = 465
-"""The SMTP port that uses implicit TLS. Other ports use STARTTLS if the server offers it."""
+"""The SMTP port that uses implicit TLS. Other ports use STARTTLS if the server offers it and is not on localhost."""
 
 
 def send(receiver: Receiver, message: Message, environment: Mapping[str, str]) -> None:

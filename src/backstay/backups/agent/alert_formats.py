@@ -14,7 +14,7 @@ from backstay.backups.agent.alert_receivers import Service
 
 _TEAMS = re.compile(r"\.logic\.azure\.[a-z]+|\.api\.powerplatform\.com")
 _LONGEST_CHAT = 1900
-"""The maximum length of a chat message, chosen to stay within Discord's limit."""
+"""The maximum length of a chat message's `content` field, chosen to stay within Discord's limit."""
 _LONGEST_NTFY_BYTES = 4000
 """The maximum size of an ntfy message. ntfy converts larger messages into attachments."""
 _LONGEST_CARD = 8000

@@ -24,7 +24,9 @@ lazy from backstay.backups.create.create import BackupReport
 lazy from backstay.repository.lineage.manifest import Manifest, PointFacts
 
 LARGEST_LOSS = 0.2
-"""The maximum fraction of backups that can disappear between two scheduled runs without being reported."""
+"""The maximum fraction of backups that can disappear between two scheduled runs without being reported. The loss of a
+single backup is tolerated even if it exceeds this fraction.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -172,7 +174,7 @@ class CopyState:
     no defaults so that none can be omitted by mistake.
 
     * `point` is the ID or file name of the newest backup, and `newest` is its time.
-    * `verified` is the highest verification level that the most recently verified backup reached.
+    * `verified` is the highest verification level that the newest verified backup reached.
     * `rebuilt` is the last verification that rebuilt a complete backup.
     * `failed` is set if a backup's last verification did not reach the requested level.
     """
@@ -204,8 +206,8 @@ class CopyState:
     damaged: tuple[str, ...]
     """The IDs of backups in which corruption was encountered during a read."""
     corrupt: frozenset[str]
-    """The IDs of all backups that are known to be corrupt. These backups are ignored when the `point`, `newest` and
-    `archived` fields are computed.
+    """The IDs of the backups that are known to be corrupt. For plain files, only those newer than the last intact
+    backup are listed. Corrupt backups are ignored when the `point`, `newest` and `archived` fields are computed.
     """
     corrupt_times: tuple[datetime, ...]
     """The times of the corrupt backups that are newer than the last intact backup, oldest first."""
@@ -237,8 +239,8 @@ class CopyState:
     recent: tuple[Entry, ...]
     """Recent audit log entries from other hosts, oldest first."""
     last_written: str
-    """The most recently written backup. This is the same backup as `point`, unless its data is stale (possibly older
-    than its timestamp suggests).
+    """The most recently written regular backup. This is normally the same backup as `point`, but can differ, for
+    example if its data is stale (possibly older than its timestamp suggests).
     """
     assessment: Assessment
     """The assessment of the most recently written backup (`last_written`)."""
@@ -259,8 +261,8 @@ class OpenCopy[Source](Protocol):
     """An open backup destination. Its methods propagate storage errors."""
 
     def newest(self, now: datetime) -> datetime | None:
-        """Return the time of the cluster's newest backup. Backups dated in the future are considered only if there are
-        no others.
+        """Return the time of the cluster's newest backup that counts towards the schedule. Backups dated in the future
+        are considered only if there are no others.
         """
         ...
 

@@ -17,13 +17,11 @@ files or the result of this host's revision history check.
 """
 
 _JOINS_EARLY = 10
-"""The divisor that determines how early a backup may be taken. If a destination will be due within a tenth of its
-backup interval, it is backed up together with the destinations that are due now.
+"""The divisor that determines how early a backup may be taken. Unless a cron schedule is configured, a destination that
+will be due within a tenth of its backup interval is backed up together with the destinations that are due now.
 """
 _LONGER_WHILE_FRESH = 5
-"""The factor that is applied to the retry delay while another destination has a recent backup. A retry is less urgent
-in that case.
-"""
+"""The factor that is applied to the retry delay while any destination has a recent backup. A retry is less urgent in that case."""
 
 
 @dataclass(frozen=True, slots=True)

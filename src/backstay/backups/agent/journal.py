@@ -44,8 +44,8 @@ class CopyMemory:
     """What the journal of scheduled runs records about one backup destination.
 
     `problem` is the error code of the last failure, or empty after a success. `checked` is when backups were last
-    verified. `seen` is the latest backup timestamp found there, even if that timestamp was in the future. See
-    `CheckResult` for the other fields.
+    verified. `seen` is the latest timestamp of any backup or attempted backup there, even if that timestamp was in the
+    future. See `CheckResult` for the other fields.
     """
 
     runs: tuple[Run, ...] = ()

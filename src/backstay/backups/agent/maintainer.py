@@ -62,7 +62,9 @@ class MaintenanceReport:
 
     @property
     def exit_status(self) -> ExitStatus:
-        """The exit status that corresponds to the most severe failure or finding."""
+        """The overall exit status of the run. Tampering and failed verification take precedence over other failures and
+        findings.
+        """
         failures = [outcome.failure for outcome in self.outcomes if outcome.failure is not None]
         statuses = [failure.kind.exit_status for failure in failures]
         findings = [finding for outcome in self.outcomes if outcome.result for finding in outcome.result.findings]

@@ -1,7 +1,7 @@
-"""Prometheus gauges, computed from persisted state so that all hosts export the same values (see
+"""Prometheus gauges, computed from persisted state so that they do not depend on which process exports them (see
 docs/reference/metrics.md).
 
-Most values are timestamps. Queries subtract them from the current time, so ages keep increasing even if backstay has
+Many values are timestamps. Queries subtract them from the current time, so ages keep increasing even if backstay has
 stopped. Success metrics are derived only from successful runs and are not affected by failures.
 """
 
@@ -202,7 +202,9 @@ def samples(
     role: str,
     archives: Mapping[str, ArchiveReport] | None = None,
 ) -> Iterator[Sample]:
-    """Yield all metric samples as of `now`, omitting unknown values. `storages` and `archives` are keyed by destination name."""
+    """Yield the samples for objectives, backups, maintenance and archiving as of `now`, omitting unknown values.
+    `storages` and `archives` are keyed by destination name.
+    """
     cluster = (promised.cluster,)
     yield Sample(RPO_PROMISED, cluster, promised.rpo.total_seconds())
     yield Sample(RTO_PROMISED, cluster, promised.rto.total_seconds())

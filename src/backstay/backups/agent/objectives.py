@@ -119,8 +119,8 @@ class Promised:
 
     @property
     def copy_timeout(self) -> timedelta:
-        """How long a scheduled run waits for its slowest destination. The limit ensures that the run finishes before
-        the next one is due.
+        """How long a scheduled run waits for its slowest destination. The limit is derived from the RPO, so that a slow
+        destination does not hold up the next run for too long.
         """
         return max(min(self.rpo / 2, MAX_WAIT), MIN_WAIT)
 

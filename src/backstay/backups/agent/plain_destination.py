@@ -85,7 +85,7 @@ class OpenPlainCopy:
         self._arrived = ""
 
     def newest(self, now: datetime) -> datetime | None:
-        """Return the time of the cluster's newest backup.
+        """Return the time of the cluster's newest backup that counts towards the schedule.
 
         Backups that may belong to another cluster are ignored. Otherwise, they could make this cluster appear up to
         date and prevent it from being backed up. While a possible data loss (history break) is unresolved, the result

@@ -219,8 +219,9 @@ def make_report(
 
 
 def with_recorded_problems(status: ClusterStatus, checked: Entry) -> ClusterStatus:
-    """Add the problems from an earlier status check to `status`. `checked` is that check's entry in the audit log. This
-    fills in what is missed when a status is computed from only the newest backups.
+    """Add the problems from an earlier status check to `status`, except for those about the age or absence of backups.
+    `checked` is that check's entry in the audit log. This fills in what is missed when a status is computed from only
+    the newest backups.
     """
     present = {finding.code for finding in status.findings} | {RPO_BREACHED.code, NOTHING_SAVED.code}
     kinds = catalogue()

@@ -343,8 +343,8 @@ def _by_repository(counts: Counter[str], names: Iterable[str]) -> str:
 
 
 def _length(span: timedelta) -> str:
-    """Format a duration, rounded to minutes, or to hours for about two days or more. Rounding hides variations of a few
-    seconds in the start times of nightly backups.
+    """Format a duration. A minute or more is rounded to minutes, and about two days or more to hours. Rounding hides
+    variations of a few seconds in the start times of nightly backups.
     """
     unit = timedelta(hours=1) if span > timedelta(hours=47) else timedelta(minutes=1)
     return span_text(round(span / unit) * unit if span >= unit else span)

@@ -173,8 +173,8 @@ class OpenRepositoryCopy:
         self._new_point = ""
 
     def newest(self, now: datetime) -> datetime | None:
-        """Return the time of the newest backup in this host's lineage (its chain of backups). If the host has no
-        lineage yet, return the time of the newest backup that it signed.
+        """Return the time of the newest regular backup in this host's lineage (its chain of backups). If the host has
+        no lineage yet, only a backup that it signed is considered.
         """
         cluster = self._copy.cluster
         lineage = self._state.lineage(cluster)
@@ -270,6 +270,9 @@ class OpenRepositoryCopy:
     def check_and_mark(self, now: datetime, last: datetime | None) -> CheckResult:
         """Verify the new and least recently verified backups up to the `intact` level. Mark expired backups for
         deletion if this host has maintenance permission.
+
+        If a restore test of the new backup is expected, its verification and the marking are postponed until after that
+        test.
         """
         catalogue = read_catalogue(self._repository)
         facts = read_facts(self._repository)

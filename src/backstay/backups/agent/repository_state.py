@@ -205,8 +205,8 @@ class Heads:
 
 
 def read_heads(repository: Repository, now: datetime, cluster: str = "", lineage: str = "") -> Heads:
-    """Return the newest backup of `cluster` that is not dated after `now`. An empty `cluster` matches all clusters. If
-    a lineage (a chain of backups) ends with a backup dated after `now`, that backup is returned as well.
+    """Return the last regular backup of each lineage (a chain of backups) of `cluster`, going back only as far as the
+    newest one that is not dated after `now`. An empty `cluster` matches all clusters.
 
     Unless `lineage` selects one, all lineages are read together, newest manifest first. An old lineage's last backup
     can be followed by months of maintenance manifests, and this order avoids reading them.

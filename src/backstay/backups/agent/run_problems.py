@@ -150,7 +150,7 @@ def of_retention(report: AgentReport) -> ProblemSet | None:
 
 
 def of_maintenance(report: MaintenanceReport) -> ProblemSet:
-    """Return the failures and findings of a maintenance run as alert problems."""
+    """Return the problems to alert on after a maintenance run: its failures and its serious findings."""
 
     def problems() -> Problems:
         for outcome in report.outcomes:

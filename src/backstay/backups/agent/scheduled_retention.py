@@ -3,7 +3,7 @@ maintenance host merges data files and prunes the marked backups.
 
 If a retention plan looks like a mistake, safety checks block it and a finding asks the operator to review it. A plan is
 not blocked merely for deleting many backups, because that is normal after a pause. Instead, each run marks at most a
-fifth of the backups, oldest first.
+fifth of the backups (or three, if that is more), oldest first.
 """
 
 import logging

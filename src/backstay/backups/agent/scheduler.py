@@ -421,7 +421,7 @@ class Agent[Source]:
         memory: CopyMemory,
         saved: dict[str, CopyOutcome],
     ) -> Callable[[], CopyOutcome]:
-        """Return the job that backs up to one destination and then verifies that destination.
+        """Return the job that backs up to one destination and then verifies that destination if needed.
 
         The job records the backup in `saved` as soon as it is stored. The caller therefore sees the backup even if it
         times out during the later steps.

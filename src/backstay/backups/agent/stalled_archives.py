@@ -15,8 +15,8 @@ from backstay.runtime.workers import outcome
 
 
 def stalled_archives(state: Path, cluster: str, copies: Sequence[RepositoryCopy], now: datetime) -> ProblemSet:
-    """Return a problem for each change archive that has not been updated for several minutes. `state` is this host's
-    state directory.
+    """Return a problem for each change archive that has not been updated for several minutes, unless the archive
+    process already reports a problem with it. `state` is this host's state directory.
 
     If this host has no recent progress report for a repository, the repository is queried, because another host may be
     doing the archiving.

@@ -116,8 +116,8 @@ class ClusterStatus:
     """The configured RPO or, without a configuration file, the last RPO in the audit log."""
     causes: Mapping[Finding, Cause] = field(default_factory=dict)
     retired: Entry | None = None
-    """The audit log entry that retired or renamed this cluster. None if there is no such entry or if backups have been
-    taken since.
+    """The audit log entry that retired or renamed this cluster. None if there is no such entry, if backups have been
+    taken since, or if the cluster's objectives come from a configuration file.
     """
     config: str = ""
     """The cluster's configuration file. It is set only if another file defines a cluster with the same name."""
@@ -497,8 +497,8 @@ def _host_findings(
 
 
 def _with_recorded_attempts(copy: CopyStatus, entries: Sequence[Entry]) -> CopyStatus:
-    """Add failed backup attempts to the status of a destination (`copy`) and return the result. These are the attempts
-    that other hosts have logged since the destination's newest backup.
+    """Add failed backup attempts to the status of a destination (`copy`), unless it already lists some, and return the
+    result. These are the attempts that other hosts have logged since the destination's newest backup.
     """
     if copy.attempts is not None or copy.state is None:
         return copy

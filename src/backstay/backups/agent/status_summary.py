@@ -76,7 +76,8 @@ def needs_attention(status: ClusterStatus) -> bool:
 
 def is_unconfirmed(status: ClusterStatus) -> bool:
     """Check whether the state of the change archive is unknown. This is the case if the last archived changes are old
-    and this machine cannot determine whether etcd is idle or the timer has stopped.
+    and this machine cannot determine whether etcd is idle or the timer has stopped. Returns false if the cluster
+    already has a backup problem or is retired.
     """
     is_reported = any(finding.code == CHANGES_UNSAVED.code for finding in status.findings)
     return status.has_old_changes and not (is_reported or status.problems or status.retired)
@@ -162,7 +163,7 @@ def headline(failing: int, clusters: int, unconfirmed: int = 0) -> str:
 
 
 def worst_first(clusters: Sequence[ClusterStatus]) -> list[ClusterStatus]:
-    """Sort clusters by urgency, worst first. All cluster lists use this order."""
+    """Sort clusters by urgency, worst first."""
     return sorted(clusters, key=urgency)
 
 

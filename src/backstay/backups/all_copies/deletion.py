@@ -106,8 +106,8 @@ def _holds_and_locks(place: Place, copies: Sequence[BackupCopy], now: datetime) 
 def _last_good(
     place: Place, copies: Sequence[BackupCopy], kept: Sequence[BackupCopy], progress: Progress
 ) -> BackupCopy | None:
-    """Check that a valid later backup will remain if the backups in `copies` are deleted. Return None if so, or
-    otherwise the backup that must be kept.
+    """Return the backup in `copies` that must be kept, or None if all of them can be deleted. A backup must be kept if
+    it is the last readable one, or if it is the newest in `copies` and no valid later backup will remain.
 
     The later backup is verified now because it may become the only backup left.
     """

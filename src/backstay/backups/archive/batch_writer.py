@@ -174,9 +174,10 @@ class Cutter:
 
     def follow_trust(self, tail: Tail | None) -> None:
         """Apply any change to the repository's trust document (its list of trusted hosts and recipients). If the
-        document has changed, the archive batches that are still waiting for upload are rewritten with the current keys.
+        uploader is holding back archive batches because their keys are outdated, they are rewritten with the current
+        keys.
 
-        Raises `WriterRevoked` or `SigningKeyInvalid` if the repository does not trust this host's signing key.
+        Raises `WriterRevoked` or `SigningKeyInvalid` if the changed document does not trust this host's signing key.
         """
         if self._sender.held is None and self._repository.trust.number == self._trust:
             return

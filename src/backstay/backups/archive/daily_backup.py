@@ -22,7 +22,7 @@ class DailyBackups(Closing):
         self._is_due, self._make_backup, self._intervals = is_due, make_backup, intervals
         self._is_over = threading.Event()
         self.problem: errors.BackstayError | None = None
-        """The error from the last backup attempt, or None if it succeeded."""
+        """The error from the last backup attempt, or None if it succeeded or a backup is no longer due."""
         self.is_working = False
         """Whether a backup is in progress, in which case `close` blocks until it finishes."""
         self._thread = threading.Thread(target=self._run, name="backstay-daily", daemon=True)

@@ -172,7 +172,7 @@ class Follower:
 
     def catch_up(self, seconds: float, *, attempts: int, prunes: bool) -> None:
         """Archive all changes up to now, or as many as can be read within `seconds`. No batch is written if nothing has
-        changed.
+        changed, or if too much data is still waiting to be uploaded.
 
         Each attempt to read the changes uses a different member. This method never takes a backup: if archiving cannot
         continue without one, it raises `HistoryEndsError`.

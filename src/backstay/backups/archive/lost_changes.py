@@ -76,7 +76,7 @@ class OwnBatches:
 
     def newest_first(self) -> Iterator[Changes]:
         """Yield the changes in each non-empty archive batch, newest first. Unreadable batches are skipped because they
-        are not evidence of data loss.
+        are not evidence of data loss, and a transient storage error ends the iteration.
         """
         reads = [partial(self._read, name) for name in sorted(self._openers, key=_number_of, reverse=True)]
         at_once = min(self._repository.store.features().reads_at_once, _MOST_AT_ONCE)

@@ -130,7 +130,7 @@ class Members(Closing):
             self._open(self._opened_at)
 
     def granted_seconds(self, leases: Sequence[int]) -> Mapping[int, int]:
-        """Return the granted TTL of each lease, in seconds. Leases that no longer exist are omitted."""
+        """Return the granted TTL of each lease, in seconds. Leases that no longer exist or cannot be queried are omitted."""
         found = {}
         for lease in leases:
             try:

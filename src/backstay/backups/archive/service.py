@@ -254,7 +254,8 @@ class _Renewal:
 
 
 # --- setup ---
-# Open a cluster's archive follower with its spool and uploader. Only one follower per cluster can run on a host.
+# Open a cluster's archive follower with its spool and uploader. Only one follower per cluster and repository can run on
+# a host.
 
 
 @contextmanager
@@ -279,7 +280,8 @@ def opened_follower(
     `most_bytes` limits the size of the spool, where batches are stored locally before upload. `options` may be an open
     `Members` reader instead of connection options. In that case, its watch stays open after the follower is closed.
 
-    Raises `RunAtWork` if another process is archiving the cluster. State directory errors are propagated.
+    Raises `RunAtWork` if another process on this host is archiving the cluster to this repository. State directory
+    errors are propagated.
     """
     directory = archive_directory(state.directory, cluster)
     with translated(directory):

@@ -111,8 +111,9 @@ class Spool:
                     write_durable(self._disk, path, f"{text}\n".encode())
 
     def chain(self, lineage: str, sequence: int, revision: int) -> Sequence[Entry]:
-        """Return the longest unbroken sequence of archive batches that starts at a given backup. The backup is
-        identified by its lineage (chain of backups), sequence number and revision.
+        """Return the longest unbroken sequence of archive batches that follows a given backup. The backup is identified
+        by its lineage (chain of backups), sequence number and revision. In a pruned spool, the sequence may start later
+        than the backup.
         """
         reached: dict[str, tuple[int, int, Entry]] = {}
         for entry in self.entries():

@@ -1,5 +1,5 @@
-"""Status reports for this host's change archives. There is one small file per repository, rewritten every ten seconds
-and whenever a new problem occurs.
+"""Status reports for this host's change archives. There is one small file per repository. An archive service rewrites
+it every ten seconds and whenever a new problem occurs, and timer-based archiving rewrites it on each run.
 
     STATE/archives/<cluster>/<copy>     an `ArchiveReport` as JSON
 
@@ -47,7 +47,9 @@ class ArchiveReport:
     revision: int = 0
     """The newest revision that this host has archived, or 0 while another host is archiving."""
     restarts: tuple[datetime, ...] = ()
-    """The times in the last 24 hours at which this host attempted a backup to restart archiving."""
+    """The times at which this host attempted a backup to restart archiving. Times older than 24 hours are dropped when
+    a new one is added.
+    """
     other_batch: str = ""
     """The name of the last batch written by the other host, if another host is archiving."""
     looks: tuple[tuple[int, int], ...] = ()

@@ -23,8 +23,8 @@ BUFFER_BYTES = 4 << 20
 _RECORD_COST = 200
 """The memory overhead of one record in bytes, excluding its key and value."""
 _WAITED_SECONDS, _GATHER_SECONDS = 0.001, 0.05
-"""If the watch thread had to wait longer than `_WAITED_SECONDS` for a response, it sleeps for `_GATHER_SECONDS` to let
-further responses accumulate. Waking the thread costs more than processing one revision.
+"""If the watch has caught up and its thread had to wait longer than `_WAITED_SECONDS` for a response, the thread sleeps
+for `_GATHER_SECONDS` to let further responses accumulate. Waking the thread costs more than processing one revision.
 """
 
 

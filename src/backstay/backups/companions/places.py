@@ -338,8 +338,8 @@ def _of_unit(files: HostFiles, program: str) -> Iterator[Place]:
 def places_of_flags(
     files: HostFiles, program: str, words: Sequence[str], on_host: Callable[[str], str | None] = lambda path: path
 ) -> Iterator[Place]:
-    """Yield the files referenced by a component's flags. All of the API server's files are required, as are the keys
-    and certificates of the other control-plane components.
+    """Yield the files referenced by a component's flags. Every file that an API server flag specifies directly is
+    required, as are the keys and certificates of the other control-plane components.
     """
     for flag, value in file_flags(words):
         if flag == _ENCRYPTION_FLAG:

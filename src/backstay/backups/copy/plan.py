@@ -1,5 +1,5 @@
 """Compare a repository with a copy of it: list the files that are missing from the copy, and check that the files in
-both match. Used by `run` and `copy --dry-run`.
+both match. Used by `transfer`, `verified_copy` and `copy --dry-run`.
 
 A copy is the same repository at another location, with the same ID and identical contents. The files stay encrypted, so
 no private key is needed.
@@ -68,7 +68,8 @@ def make_plan(repository: Repository, catalogue: Catalogue, target: BlobStore, *
     data file and manifest.
 
     Raises `CopyDiverged` if the target is not a copy of this repository. A file that has a different size at the target
-    also raises this error, unless the file is an archive batch or `repairs` is true. Storage errors are propagated.
+    also raises this error, unless `repairs` is true or the file is an archive batch or a replacement key slot. Storage
+    errors are propagated.
     """
     here = {blob.name: blob for blob in repository.store.list() if not blob.name.startswith(_STAYS)}
     there = {blob.name: blob for blob in target.list() if not blob.name.startswith(_STAYS)}

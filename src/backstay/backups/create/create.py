@@ -143,8 +143,8 @@ class BackupTarget:
 def create_backup(
     target: BackupTarget, source: BackupSource, options: BackupOptions, progress: Progress
 ) -> BackupReport:
-    """Back up `source` to the repository. If continuous archiving runs on this host, the backup includes every record
-    since the previous backup.
+    """Back up `source` to the repository. If continuous archiving runs on this host and catches up in time, the backup
+    includes every record since the previous backup.
 
     Raises `SourceUnsound`, `SigningKeyInvalid`, `StateUnusable` or `TargetFull`, and `FormatError` if a file changes
     while it is being read. Errors from `back_up` are propagated.
@@ -491,7 +491,7 @@ def refuse_too_large(store: OpenedStore) -> None:
 
 # --- free space ---
 # Check for free space before writing a full backup: in the repository if it is a local directory, and otherwise in this
-# host's scratch directory.
+# host's memory or scratch directory.
 #
 # The compressed size is estimated from samples of the source. Records compress better once they are sorted by key, so
 # only half of the estimate is required, to avoid rejecting a backup that would fit.

@@ -338,8 +338,8 @@ class WriterState(StateFiles):
         return LastBackups(self._directory, cluster, "left", self._disk)
 
     def remembered(self, cluster: str) -> Iterator[RememberedPoint]:
-        """Yield the revision and time of this host's last backup. Also yield them for any older backup that has a
-        higher revision than the last one. Unreadable files are skipped.
+        """Yield the revision and time of this host's last backup. Also yield them for any older backup with a higher
+        revision that backstay 0.3.0 or earlier recorded. Unreadable files are skipped.
         """
         for path in self._points(cluster):
             with contextlib.suppress(OSError, errors.BackstayError), path.open("rb") as file:

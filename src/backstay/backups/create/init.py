@@ -54,7 +54,9 @@ class InitOptions:
 
 @dataclass(frozen=True, slots=True)
 class Founded:
-    """A newly created repository and its secret keys. `recovery` is the recovery private key, if one was generated."""
+    """A newly created repository and its secret keys. `recovery` is the recovery private key, if one was generated or
+    taken from an existing recovery kit.
+    """
 
     repository: Repository
     writer: SigningKey

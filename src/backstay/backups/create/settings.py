@@ -81,8 +81,8 @@ class BackupOptions:
     this backup, because each would then wait for the other.
     """
     is_extra: bool = False
-    """Whether this is an extra backup, taken to preserve etcd's history after an incident. It is retained for seven
-    days and does not replace a scheduled backup.
+    """Whether this is an extra backup, taken to preserve etcd's history, for example after a deletion or to restart
+    archiving. It is retained for seven days and does not replace a scheduled backup.
     """
 
     @property

@@ -53,8 +53,8 @@ class Changes:
             self._add(changes, records[0].main, records[-1].main)
 
     def up_to(self, client: Client, revision: int) -> list[Change] | None:
-        """Return all changes up to `revision`. Returns None if there is a gap, or if the backlog is too long to read in
-        time. Client errors are propagated.
+        """Return the changes up to `revision`, except for changes to Leases and Events. Returns None if there is a gap,
+        or if the backlog is too long to read in time. Client errors are propagated.
         """
         if revision < self._since or revision - self._until > _MOST_REVISIONS:
             return None

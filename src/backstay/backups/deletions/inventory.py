@@ -1,5 +1,5 @@
-"""Track the namespaces and CRDs in a running etcd. They are listed in full only on the first check and after a gap in
-the observed changes.
+"""Track the namespaces and CRDs in a running etcd. They are listed in full only on the first check, after a gap in the
+observed changes, or if etcd no longer matches the tracked state.
 """
 
 import json

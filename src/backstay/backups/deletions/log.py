@@ -85,8 +85,8 @@ class Deletion:
     is_by_restore: bool = False
     """Whether the namespace or CRD was recreated by `kube restore` rather than by a controller."""
     restored: int | None = None
-    """The first revision at which all of the deleted objects were seen to exist again. It is set only on the host that
-    saved the data from before the deletion.
+    """The first revision at which all of the deleted objects were seen to exist again. It is set only if this host
+    saved the data from before the deletion in a backup, or if `is_held` is true.
     """
     needs_backup: bool = False
     """Whether a backup is still needed, from this host or another. It must save the data from before the deletion or,

@@ -128,8 +128,8 @@ class DeletionWatch:
             self._stored_inventory = inventory
 
     def _store_log(self) -> None:
-        """Write the deletion log. A write error is ignored if only the read position would be lost, because the next
-        poll can read those changes again.
+        """Write the deletion log. A write error is ignored if only the read position and the tracked drop in the key
+        count would be lost, because the next poll can read those changes again.
         """
         if self.log == self._stored_log:
             return

@@ -178,7 +178,9 @@ def timing_of(cron: Cron) -> tuple[int, timedelta]:
 
 
 def longest_run(rpo: timedelta, cron: Cron | None) -> timedelta:
-    """Return the time limit for a run, which prevents a hung run from delaying the next backup beyond the RPO."""
+    """Return the time limit for a run, which prevents a hung run from blocking later backups indefinitely. It is
+    derived from the cron schedule if there is one, and otherwise from the RPO.
+    """
     return min(rpo, timedelta(hours=4)) if cron is None else timing_of(cron)[1]
 
 

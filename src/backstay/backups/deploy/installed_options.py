@@ -57,8 +57,9 @@ def installed_options(cluster: str, directory: Path) -> UnitOptions:
 def with_installed(
     wanted: UnitOptions, installed: UnitOptions, configured: HostSettings, reporter: Reporter
 ) -> UnitOptions:
-    """Combine the requested options (`wanted`) with the options of the installed units. An option that was not
-    requested keeps its installed value, unless backstay.toml sets it. Report which options are kept and which change.
+    """Combine the requested options (`wanted`) with the options of the installed units. If `--state-dir`,
+    `--metrics-dir` or `--identity` was not requested, it keeps its installed value, unless backstay.toml sets it.
+    Report which options are kept and which change.
     """
 
     def chosen(option: str, given: str | None, setting: Path | None, old: str | None) -> str | None:

@@ -4,7 +4,8 @@ Files are ordered by the dates in their names. Undated files are ordered by revi
 times. An error is raised if the choice is ambiguous:
 
 * The directory contains snapshots of several clusters and no cluster was specified. However, if one cluster has most of
-  the dated files, including the two newest, the others are ignored as leftovers.
+  the dated files, including the two newest, and the other clusters' files are all dated, those files are ignored as
+  leftovers.
 * The dates do not determine the order, and neither do the revisions, because the revision history has diverged (for
   example, after a restore).
 * A newer file cannot be read and may be valid.
@@ -89,7 +90,8 @@ def read_wanted(text: str, now: datetime) -> Wanted:
 
 
 def choose(found: Survey, folder: str, wanted: Wanted = NEWEST, cluster_name: str = "") -> Choice:
-    """Select the newest valid file in `folder` that matches `wanted`.
+    """Select the newest valid file in `folder` that matches `wanted`. A stale file is skipped if an earlier one has a
+    higher revision. If a whole day is requested, regular backups are preferred to extra ones.
 
     Raise `PointNotFound` if there is no match, or `Usage` if the choice is ambiguous. If an unreadable file could be
     the best match, raise that file's error.
@@ -123,7 +125,7 @@ def _is_outdated(file: SnapshotFile, earlier: Sequence[SnapshotFile]) -> bool:
 
 
 def doubts(found: Survey, cluster: Cluster) -> Iterator[str]:
-    """Yield a warning message for each reason why the files of `cluster` may be in the wrong order."""
+    """Yield warning messages if the files of `cluster` may be in the wrong order."""
     files = {file.path: file for file in found.files_of(cluster)}
     dated = _dated(list(files.values()))
     highest = max(reversed(dated), key=_revision, default=None)

@@ -54,7 +54,9 @@ class FileRole(Enum):
     BESIDE = auto()
     """A file that accompanies a backup, such as a checksum file."""
     BAD = auto()
-    """A file that is not a backup, although it is named like one or was specified by the user."""
+    """A file that cannot be used as a backup, for example an empty file that is named like a backup or was specified by
+    the user.
+    """
     UNFINISHED = auto()
     """A file that is still being written or whose write was interrupted."""
     UNREADABLE = auto()
@@ -63,7 +65,7 @@ class FileRole(Enum):
 @dataclass(frozen=True, slots=True)
 class Candidate:
     """A file or data directory that may be a backup. `changed` is the modification time as a Unix timestamp, and
-    `packed` is the compression or encryption format.
+    `packed` is the compression or encryption format, or `DATA_DIRECTORY`.
     """
 
     path: Path
@@ -89,7 +91,7 @@ class BucketFolder:
 
 
 def find_candidates(sources: Sequence[Path | BucketFolder]) -> list[Candidate]:
-    """Return the specified files and the files in the specified directories, without duplicates.
+    """Return the specified files and the backup candidates in the specified directories, without duplicates.
 
     Raise an error if a specified path does not exist (`SourceNotFound`) or a specified directory cannot be read. An
     unreadable subdirectory is returned as an unreadable candidate.

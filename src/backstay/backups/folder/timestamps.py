@@ -136,8 +136,8 @@ def dated_path(path: PurePath, changed: datetime, zone: tzinfo = UTC, *, order: 
 
 
 def dated_locally(path: PurePath, changed: datetime, *, order: DateOrder | None = None) -> DatedName | None:
-    """Return the timestamp in `path`, interpreted as this host's local time. Return None unless the file's modification
-    time (`changed`) is at or shortly after that time. Raise `UnclearDate` if the date is ambiguous.
+    """Return the time of a backup like `dated_path`, using this host's time zone as the default. Return None unless the
+    file's modification time (`changed`) is at or shortly after that time. Raise `UnclearDate` if the date is ambiguous.
     """
     dated_name = dated_path(path, changed, changed.astimezone().tzinfo or UTC, order=order)
     return dated_name if timedelta(0) <= changed - dated_name.time <= _LONGEST_SAVE else None

@@ -203,8 +203,8 @@ def is_extra_file(file: Path) -> bool:
 
 
 def flaw_beside(file: Path) -> str:
-    """Describe how a local `file` differs from its metadata. Return an empty string if it matches or has no metadata.
-    No decryption key is needed.
+    """Describe how a local `file` differs from its metadata. Return an empty string if it matches or has no valid
+    metadata. No decryption key is needed.
     """
     try:
         record = decode_record(read_small(Path(record_name(str(file)))))

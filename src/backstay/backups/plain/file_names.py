@@ -1,7 +1,7 @@
 """Parse and generate plain backup names of the form `etcd-backup-YYYYmmdd-HHMMSS.db[.zst][.age|.gpg]`.
 
-The time is in UTC. A metadata file has the name of its backup plus `.json`. Files with other names do not belong to
-backstay and are ignored. This module performs no I/O.
+The time is in UTC. A metadata file has the name of its backup plus `.json`. Files with other names are not treated as
+plain backups. This module performs no I/O.
 """
 
 import re

@@ -58,7 +58,9 @@ def put_break_hold(destination: Destination, backup: str, broken: Break) -> None
 
 
 def is_held_on_suspicion(destination: Destination, backup: str) -> bool:
-    """Check whether the hold on `backup` is based only on a drop in the key count. Storage errors are propagated."""
+    """Check whether the hold on `backup` is based only on a drop in the key count, or most of the lost keys have since
+    been restored. Storage errors are propagated.
+    """
     hold = read_hold(destination, backup)
     return hold.is_suspicion or hold.has_most_keys_back
 

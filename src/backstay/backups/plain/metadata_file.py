@@ -109,7 +109,9 @@ def with_comparison(data: bytes, comparison: Comparison, held: tuple[str, ...], 
 
 
 def comparison_of(data: bytes) -> RecordedComparison:
-    """Return the comparison result from a metadata file, or an empty result if the file was written by an older release."""
+    """Return the comparison result from a metadata file, or an empty result if the file does not contain one, for
+    example because an older release wrote it.
+    """
     try:
         fields = _decoded(data)["backstay"]["comparison"]
         other, series, number = _text(fields["other"]), _text(fields["series"]), _count(fields["number"]) or 0

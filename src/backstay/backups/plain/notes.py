@@ -64,7 +64,7 @@ class Notes:
             self._store.put(f"{backup}.tag-{tag}.txt", f"{tag}\n".encode())
 
     def holds(self) -> list[Hold]:
-        """Return the retention holds. A hold whose file cannot be read is treated as indefinite."""
+        """Return the retention holds. A hold whose file cannot be parsed is treated as indefinite."""
         found = []
         for note in self._notes(_HOLD):
             hold = Hold(note.word, note.blob.modified, "", None, (note.backup,))

@@ -32,7 +32,7 @@ class StoredParcel:
     gaps: tuple[Finding, ...] = ()
     is_break: bool = False
     failure: errors.BackstayError | None = None
-    """The error that prevented the comparison. Old backups must not be deleted if it is set."""
+    """The error that prevented the comparison or the processing of its result. Old backups must not be deleted if it is set."""
 
 
 def store_parcel(

@@ -112,7 +112,8 @@ def bring(
 
 
 def pack_companions(companions: CompanionSet, recipients: Recipients, time: datetime) -> tuple[str, bytes]:
-    """Pack the control-plane files into an encrypted tar archive that can be restored with `age -d | tar -x -C /`.
+    """Pack the control-plane files into an encrypted tar archive that can be restored with standard tools, such as
+    `age -d | tar -x -C /`.
 
     Return the encryption suffix and the archive contents. If the files have their own recipients, the archive is
     encrypted only to those recipients.

@@ -1,8 +1,8 @@
 """Open a repository whose oldest files have been deleted, for example by a bucket lifecycle rule.
 
 The root key in the recovery kit is used in place of `backstay.json`. All checks that are still possible are performed,
-and `Repository.unchecked` lists the rest. Loss of the *newest* manifest or trust document is still an error, because it
-is indistinguishable from a rollback.
+and `Repository.unchecked` lists the rest. If the *newest* manifest or trust document is found to be missing while older
+ones remain, that is still an error, because it is indistinguishable from a rollback.
 """
 
 from collections.abc import Sequence

@@ -97,8 +97,8 @@ def find_backup_files(
 
 
 def problem_of(path: Path, *, with_digest: bool) -> str:
-    """Check a snapshot file and return a description of the problem, or an empty string if none is found. Only the
-    start and end of the file are read unless `with_digest` is set. Compressed and encrypted files are not checked.
+    """Check a snapshot file and return a description of the problem, or an empty string if none is found. The whole
+    file is read only if `with_digest` is set. Compressed and encrypted files are not checked.
     """
     return _check(path, with_digest=with_digest)[0]
 

@@ -132,7 +132,7 @@ _CHECKS = {
     errors.RestoreUnproven.kind: "the restored database",
     errors.MembersDisagree.kind: "consistency between members",
 }
-"""Maps each error kind to the name of the check that raises it before a server is started."""
+"""Maps each error kind to the name of the check that raises it."""
 
 
 def _drill(

@@ -4,7 +4,8 @@
     write_keys(steps, values, selections, client)        writes the keys in batched transactions
 
 A transaction fails if any of its keys has changed since the plan was made, and is then retried without those keys.
-Newer values are therefore never overwritten, and running the command again writes only the keys that are still missing.
+Concurrent writes are therefore never overwritten, and running the command again skips the keys that have already been
+restored.
 """
 
 import re
@@ -25,7 +26,9 @@ from backstay.text.values import Revision
 
 _BATCH_KEYS = 64
 _BATCH_BYTES = 512 << 10
-"""The maximum size of a transaction. By default, etcd allows 128 operations and 1.5 MiB per request."""
+"""The approximate size limit of a transaction with several keys. By default, etcd allows 128 operations and 1.5 MiB per
+request.
+"""
 _KUBERNETES = tuple(f"{prefix}/".encode() for prefix in PREFIXES)
 _PROTOBUF, _ENCRYPTED = b"k8s\x00", b"k8s:enc:"
 

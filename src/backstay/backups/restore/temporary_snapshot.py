@@ -20,8 +20,8 @@ from backstay.telemetry import Progress
 
 @dataclass(frozen=True, slots=True)
 class PrivateStore:
-    """A verified temporary database. The caller must close `store`. `sha256` is the checksum of the file that
-    `snapshot save` would write.
+    """A verified temporary database. The caller must close `store`. `sha256` is the checksum that a snapshot file of
+    this database would have as its trailer.
     """
 
     store: OpenedStore

@@ -1,5 +1,5 @@
 """Verify the backups in a repository up to a given level (see `verify_levels`). If an etcd binary is available, the
-backups are also tested in a drill.
+backups can also be tested in a drill.
 """
 
 import contextlib
@@ -61,7 +61,8 @@ def verify(
     drill: Drill | None = None,
     clock: Clock | None = None,
 ) -> RepositoryVerification:
-    """Verify the given backups up to `level`. If `drill` is given, also run a restore test.
+    """Verify the given backups up to `level`. If `drill` is given and `level` is at least `REBUILT`, also run a restore
+    test.
 
     If `clock` is given, each verification is timed, and each backup is protected from deletion while it is rebuilt.
     Backups that have been pruned since they were selected are skipped. Storage errors are propagated.

@@ -60,7 +60,7 @@ class PointVerification:
     `server` describes the etcd used for the restore test.
 
     `seconds` is the duration of the verification, or None if it was not timed. Reaching the level `rebuilt` requires
-    reading all of the backup's records, so the duration is then an upper bound for the time that a restore takes.
+    reading all of the backup's records, so the duration is then an estimate of the time that a restore takes.
     """
 
     manifest: Manifest

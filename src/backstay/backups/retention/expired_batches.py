@@ -1,7 +1,7 @@
 """Decide when to prune archive batches that are no longer needed for point-in-time recovery.
 
-Unlike the deletion of a backup, the deletion of a batch is not recorded in a repository commit. There are ten thousand
-batches per day, and no manifest refers to them.
+Unlike the deletion of a backup, the deletion of a batch is not recorded in a repository commit. There can be thousands
+of batches per day, and no manifest refers to them.
 """
 
 from collections.abc import Collection, Mapping

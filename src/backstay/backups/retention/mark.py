@@ -104,7 +104,8 @@ def mark_by_hand(
     repository: Repository, catalogue: Catalogue, points: Sequence[Manifest], key: SigningKey, *, now: datetime
 ) -> dict[str, Manifest]:
     """Mark backups for deletion at the user's request. Return a mapping from each backup ID to the manifest that marks
-    it. Backups that were already marked manually are skipped. Errors are the same as for `apply`.
+    it. Backups that were already marked manually are not marked again. Errors from `require_maintainer` and
+    `commit_change` are propagated.
 
     A backup that the retention policy has already marked is marked again manually. This is necessary because the
     policy's marks are removed automatically if retention is extended.

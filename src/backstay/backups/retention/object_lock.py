@@ -229,8 +229,9 @@ def _spans(points: Iterable[Manifest], policy: Policy) -> dict[str, _Span]:
 
 
 def _lock(store: BlobStore, wanted: Mapping[str, datetime]) -> Locked:
-    """Apply object locks to as many objects as possible, then raise the first error, if any. If the storage does not
-    support object locks, the result reports this and no error is raised.
+    """Apply the object locks in `wanted`. If a lock is refused or an object is missing, lock the remaining objects and
+    then raise the first error. If the storage does not support object locks, the result reports this and no error is
+    raised.
 
     Manifests are locked last because `lock_earlier` relies on their locks.
     """

@@ -39,7 +39,8 @@ def held_elsewhere(points: Sequence[Manifest], others: Iterable[Opened], *, prom
     """Return the IDs of the backups that replication does not prevent from being deleted. A backup qualifies if any of
     the following is true:
 
-    * It exists in one of the other repositories (`others`). An unreadable repository is treated as empty.
+    * It exists and has been verified in one of the other repositories (`others`). An unreadable repository is treated
+      as empty.
     * It is older than the newest backup by more than the period `promised`.
     * It is an extra (unscheduled) backup, which is allowed to exist in only one repository.
     """

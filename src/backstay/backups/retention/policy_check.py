@@ -184,7 +184,8 @@ def overdue_points(
     cluster: str,
 ) -> tuple[Manifest, ...]:
     """Return the backups of `cluster` that are overdue for pruning. A backup is overdue if it has been expired under
-    `policy` for at least the duration `after`. If any backup was pruned during that period, return an empty tuple.
+    `policy` for at least the duration `after`, unless it was on hold or awaiting a check for data loss. If any backup
+    was pruned during that period, return an empty tuple.
 
     The period is measured back from the second newest backup rather than from now, because there may have been no
     opportunity to prune during a pause or between weekly backups.

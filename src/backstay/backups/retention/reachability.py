@@ -327,7 +327,7 @@ def _plan_floor(
 
 def _current_floor(lineage: Lineage, manifests: Mapping[int, Manifest], writer: str) -> Floor | None:
     """Return the oldest manifest that the last prune recorded as required (the floor), provided that `writer` signed
-    that prune.
+    that prune or is empty.
 
     The floor is the starting point of the manifest chain. A floor recorded by another host is not reused, because
     revoking that host would leave the chain without a starting point.

@@ -8,8 +8,8 @@
 A prune does not trust other hosts' commits, because an attacker who compromises a host can use its key to sign marks,
 merges and prunes. Each prune therefore makes its own decision. It does not delete a backup that has not been compared
 with a later one (see `history.proof`) or that a given policy retains, unless an operator deleted it on this host (see
-`confirmed_marks`). Without a policy, it refuses to delete more than 20% of the backups. On a replica, it does not
-commit and deletes only the objects listed by prunes of the original repository.
+`confirmed_marks`). Without a policy, it refuses by default to delete more than 20% of the backups. On a replica, it
+does not commit, and deletes only expired archive batches and the objects listed by prunes of the original repository.
 
 An interrupted prune has not deleted anything that a remaining backup needs, and the next prune deletes the rest of the
 listed objects. Locked objects are kept and listed in the result, which is not an error. A deletion that is denied
@@ -192,15 +192,16 @@ def sweep(
     """Delete the backups that were marked at least `grace` ago, and any unreferenced objects.
 
     If `policies` is given, a backup is deleted only if its cluster has a policy and that policy does not retain it.
-    Without `policies`, `RetentionRefused` is raised if more than 20% of the backups would be deleted, unless
-    `allow_many` is set. Manual deletions listed in `confirmed` are exempt from both rules if a good later backup
-    exists.
+    Without `policies`, `RetentionRefused` is raised if more than 20% of the backups would be deleted or lose their
+    revision history, unless `allow_many` is set. Manual deletions listed in `confirmed` are exempt from both rules if a
+    good later backup exists.
 
     Data files replaced by a merge are deleted only if the merge is in `proven`, or if this host has a private key and
     can verify it now.
 
-    If `key` is None, as for a replica, nothing is committed and only objects listed by earlier prunes are deleted. May
-    raise `LeaseHeld`, `LeaseLost`, `SigningKeyInvalid`, `RetentionChanged` or an error for a corrupt catalogue.
+    If `key` is None, as for a replica, nothing is committed, and only expired archive batches and objects listed by
+    earlier prunes are deleted. May raise `LeaseHeld`, `LeaseLost`, `SigningKeyInvalid`, `RetentionChanged` or an error
+    for a corrupt catalogue.
     """
     if key is not None:
         require_maintainer(repository, key)
@@ -260,8 +261,8 @@ def _declare(repository: Repository, plan: SweepPlan, key: SigningKey, lease: Ma
 class _Sweeper:
     """Deletes the objects in a prune plan.
 
-    A prune lists objects in a signed commit before it deletes them. `only_declared` is set if this prune has not made a
-    commit, and restricts it to the objects that earlier prunes listed.
+    A prune lists objects in a signed commit before it deletes them. `only_declared` is set if this prune cannot commit,
+    and restricts it to expired archive batches and the objects that earlier prunes listed.
     """
 
     def __init__(

@@ -108,7 +108,7 @@ def _full_backups(lineage: Path) -> list[File]:
     """Return the time and size of each full backup in a backup chain, oldest first. `lineage` is the directory that
     contains the chain's data files.
 
-    The files are inspected directly, because the repository belongs to another cluster and cannot be opened.
+    The files are inspected directly, because the repository may belong to another cluster and then cannot be opened.
     """
     paths = (Path(folder, name) for folder, _, names in os.walk(lineage / ObjectClass.BASE.label) for name in names)
     return list(_times_and_sizes(sorted(path for path in paths if not path.name.startswith("."))))

@@ -4,8 +4,8 @@ layout as the `local` driver.
 A blob is first written to a hidden file (`.part-` plus a random token) and synced if the server supports
 `fsync@openssh.com`. It then gets its final name through `hardlink@openssh.com` or a plain SFTP rename. Both should fail
 if the name exists, and `capability_probe` detects servers that overwrite the file instead. Replacing a blob requires
-`posix-rename@openssh.com`. SFTP cannot sync a directory. A lost connection may leave a hidden file behind, which is
-never listed.
+`posix-rename@openssh.com`. SFTP cannot sync a directory. A lost connection may leave a hidden file behind, which is not
+listed unless `has_foreign_names` is set.
 """
 
 import builtins

@@ -1,11 +1,11 @@
 """A blob store wrapper that caches blocks on the local disk to speed up repeated reads from a remote repository.
 
-    DIR/<2 hex digits>/<SHA-256 of location, name and block number>     the block's SHA-256 (32 bytes), then the block
+    DIR/<2 hex digits>/<SHA-256 of location, name, block size and number>   the block's SHA-256, then the block
 
 Only objects under the given prefixes are cached, and they must be immutable. Encrypted objects stay encrypted in the
-cache. A block that fails its checksum is fetched again. The cache is limited in size, is not synced, and can be deleted
-at any time. If it is unusable, all blocks are read from the storage. Verification must bypass the cache so that it
-reads the actual stored data.
+cache. A block that fails its checksum is fetched again. The cache is limited in size, is not crash-safe, and can be
+deleted at any time. If it is unusable, all blocks are read from the storage. Verification must bypass the cache so that
+it reads the actual stored data.
 """
 
 import contextlib

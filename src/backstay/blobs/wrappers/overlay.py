@@ -1,5 +1,5 @@
-"""A read-only view of a blob store in which some objects are read from other stores. It is used to preview a repository
-as it would be after a repair.
+"""A read-only view of a blob store in which some objects are read from other stores. It is used, for example, to
+preview a repository as it would be after a repair.
 """
 
 from collections.abc import Sequence

@@ -197,8 +197,8 @@ def _details(row: HostDiagnosis) -> str:
 
 
 def _problem(row: HostDiagnosis, diagnosis: ClusterDiagnosis) -> str:
-    """Return the PROBLEM column for a host. During an outage, unrelated warnings are omitted so that they do not
-    distract from the root cause.
+    """Return the PROBLEM column for a host. If a root cause was found, unrelated warnings are omitted so that they do
+    not distract from it.
     """
     is_about_another_member = row.cause == quorum.slow.cause and row.seen is not None and row.seen.serves
     if row.cause != NONE and not is_about_another_member:

@@ -85,8 +85,8 @@ def command(
 class Schedule:
     """A backup schedule with its estimated storage size and restore time.
 
-    The sizes are measured on two snapshots. They are then scaled by the ratio of the backup interval (`every`) to the
-    time between those snapshots (`apart`).
+    The sizes are measured on two snapshots. They are then extrapolated using the ratio of the backup interval (`every`)
+    to the time between those snapshots (`apart`).
     """
 
     def __init__(self, name: str, every: timedelta, keep: timedelta, measured: Measured, apart: timedelta) -> None:

@@ -159,7 +159,7 @@ def _row(entry: _Listed, *, sizes: bool, values: bool) -> tuple[object, ...]:
 
 
 def _shortened(entry: _Listed) -> str:
-    """Return the start of the value as a single line."""
+    """Return the start of the value as a single line, or `(hidden)` for a Secret."""
     if not isinstance(entry, KeyValue):
         return ""
     text = "(hidden)" if is_secret(entry) else entry.value[:_SHOWN_BYTES].decode("utf-8", "backslashreplace")

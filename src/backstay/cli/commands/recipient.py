@@ -152,7 +152,7 @@ def add(
 
 def _was_removed(repository: Repository, recipient: TrustedRecipient) -> bool:
     """Check whether this recipient was removed from the repository earlier. If so, its key slots (its encrypted copies
-    of the daily keys) have been deleted, although older manifests still list them.
+    of the daily keys) have normally been deleted, although older manifests still list them.
     """
     former = {one.id for trust in repository.trust_history for one in trust.recipients}
     return recipient.id in former - {one.id for one in repository.trust.recipients}
@@ -163,8 +163,8 @@ def _add(
 ) -> KeyCommandResult:
     opened = place.repository
     label = recipient.label
-    # Adding an existing recipient is not an error here, because the user may rerun the command to update a repository
-    # that was unavailable the first time.
+    # Without REPO, adding an existing recipient is not an error, because the user may rerun the command to update a
+    # repository that was unavailable the first time.
     is_repeated = recipient in opened.trust.recipients and not call.location
     if not is_repeated and any(one.public == recipient.public or one.label == label for one in opened.trust.recipients):
         raise errors.Usage(

@@ -168,8 +168,8 @@ def owners(
 
 
 def _foreign_files(repository: Repository, access: Access) -> list[str]:
-    """Return the given key files that do not contain a key for any recipient. A file may also contain keys for other
-    repositories.
+    """Return the given key files that do not contain a key for any recipient, or an empty list if the repository is not
+    encrypted. A file may also contain keys for other repositories.
     """
     recipients = {recipient.public for recipient in repository.trust.recipients}
     return [

@@ -26,7 +26,7 @@ from backstay.text.plural import enumerated, plural
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostStatus:
-    """The backup status reported by one host. `problem` summarises its most urgent problem, or is empty if there is none."""
+    """The backup status reported by one host. `problem` summarises what needs attention there, and is empty if nothing does."""
 
     host: str
     problem: str

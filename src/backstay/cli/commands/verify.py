@@ -284,8 +284,8 @@ def as_data(verified: RepositoryVerification) -> dict[str, Plain]:
 
 
 def as_text(verified: RepositoryVerification, wanted: str, reporting: Reporting, place: str = "") -> str:
-    """Format the verification result, ending with a summary. On a terminal, only the backups and findings that have
-    warnings or errors are listed.
+    """Format the verification result, ending with a summary. On a terminal without -v, backups and findings are listed
+    only if they have warnings or errors.
     """
     points, found = verified.points, verified.all_findings
     if not reporting.shows_rows:

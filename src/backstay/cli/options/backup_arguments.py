@@ -131,7 +131,7 @@ class SourceArgument(CompletedArgument):
     * `before_type`: SOURCE is followed by a Kubernetes resource type, so a type in first position means that SOURCE was
       omitted.
     * `before_command`: the words after `--` are a command and are never treated as SOURCE.
-    * `before_text`: a single argument is treated as search text.
+    * `before_text`: a single argument may be the search text, in which case SOURCE was omitted.
     * `with_archive`: the command searches the history itself, so it cannot fall back to older data if a decryption key
       is missing.
     """

@@ -69,7 +69,7 @@ class UnsupportedOutputFormat(click.UsageError):
 
 
 class Duration(click.ParamType[str]):
-    """A parameter type for Go-style durations. It only validates the text; `connection_options.resolve` converts it."""
+    """A parameter type for Go-style durations. It only validates the text; `duration_seconds` converts it."""
 
     name = "duration"
 
@@ -207,7 +207,7 @@ def given_time(text: str, option: str, *, is_end: bool = False) -> datetime:
     try:
         span = read_time(text)
         if span is None and text.isdecimal() and len(text) != len("20261125"):
-            # Reject plain numbers because Python would parse some Unix timestamps as dates.
+            # Reject plain numbers other than YYYYMMDD, because Python would parse some Unix timestamps as dates.
             raise ValueError("a plain number is not a valid date")
         time = datetime.fromisoformat(text) if span is None else span.begin
         if is_end and span is not None and span.length == timedelta(days=1):

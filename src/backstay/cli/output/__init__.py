@@ -1,3 +1,3 @@
-"""Output formatting: pure functions that convert results to text, and the progress bar."""
+"""Formats and prints the output of commands: results, messages and the progress bar."""
 
 __all__: list[str] = []

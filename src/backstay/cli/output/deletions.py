@@ -15,8 +15,8 @@ lazy from backstay.cli.output.json_yaml import Plain
 
 
 def deletions_text(cluster: ClusterStatus, *, verbose: bool) -> str:
-    """Describe the largest deletions in a cluster, or all of them if `verbose` is set. The result is empty if there are
-    no deletions and etcd was reachable.
+    """Describe the largest deletions in a cluster, or all of them if `verbose` is set. Deletions that are reported as
+    events are omitted. The result is empty if there are no deletions and etcd was reachable.
     """
     if (summary := cluster.deletions) is None:
         return ""

@@ -113,7 +113,9 @@ def _advice_lines(
 
 
 def next_lines(command: str, sheet: FactSheet) -> list[str]:
-    """Return the NEXT line with the suggested command, if there is one."""
+    """Return the NEXT line with the suggested command. Omit it if there is no command, or if the command would only
+    print a log that `sheet` already quotes.
+    """
     return [f"NEXT:  {command}"] if step_beside(sheet, command) else []
 
 
@@ -142,8 +144,8 @@ def findings_text(findings: Sequence[Finding], explained: Collection[str]) -> st
 
 
 def link_lines(links: Sequence[LinkState], text: str) -> Iterator[str]:
-    """Yield a line for each failing layer in the request path from kubectl down to etcd's host. If only one layer is
-    failing and `text` already describes the failure, yield nothing.
+    """Yield a line for each failing layer in the request path from kubectl down to etcd's host, limited to the last
+    `_MOST_LINKS`. If only one layer is failing and `text` already describes the failure, yield nothing.
     """
     broken = [one for one in links if one.state is State.BROKEN][-_MOST_LINKS:]
     if len(broken) == 1 and text and (broken[0].fact in text or broken[0].fact.endswith(text)):

@@ -22,8 +22,8 @@ class _Detail(NamedTuple):
     """The maximum number of lines for each kind of cell in the fact sheet: cells with a message, marked cells and
     ordinary cells.
 
-    If `has_usual` is False, a row that is too long for the table omits its ordinary cells. At least one cell is always
-    kept.
+    If `has_usual` is False, a row whose cells are stacked rather than side by side omits its ordinary cells. At least
+    one cell is always kept.
     """
 
     message: int

@@ -1,7 +1,7 @@
 """Formats findings as a table or structured data, and derives an exit status from them.
 
-The table lists the most severe findings first, otherwise preserving their order. Remedies are printed below the table,
-once per code.
+The table lists the most severe findings first, otherwise preserving their order. Remedies are printed below the table
+with their codes, without duplicates.
 """
 
 from collections.abc import Iterable

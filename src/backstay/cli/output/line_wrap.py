@@ -34,7 +34,7 @@ _GLUE = "\x00"
 
 @contextmanager
 def fitted(stream: TextIO, environment: Mapping[str, str]) -> Iterator[None]:
-    """Enable line wrapping within the `with` block if `stream` is a terminal of known width.
+    """Enable line wrapping within the `with` block if `stream` is a terminal that is at least `NARROWEST` columns wide.
 
     Tools such as `expect` often use a pseudo-terminal that does not report a width, in which case lines are not
     wrapped.

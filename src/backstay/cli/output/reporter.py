@@ -23,7 +23,7 @@ lazy from backstay.runtime.clock import Clock, SystemClock
 lazy from backstay.telemetry.progress import LoggedProgress, Progress, SilentProgress
 
 WAIT_SECONDS = 1.0
-"""How long an operation must run before progress is displayed."""
+"""How long an operation must run before `Reporting.waiting` displays progress."""
 
 
 class LogFormat(Enum):
@@ -34,7 +34,7 @@ class LogFormat(Enum):
 
 
 class ProgressMode(Enum):
-    """When to display progress. `auto` displays it only on a terminal."""
+    """When to display progress. `auto` draws the progress bar only on a terminal."""
 
     AUTO = "auto"
     ALWAYS = "always"

@@ -1,4 +1,4 @@
-"""Reads the backup status of a single repository and prints its warnings. Used by `status` and the console."""
+"""Reads the backup status of a single repository and prints its warnings."""
 
 from dataclasses import replace
 

@@ -40,7 +40,9 @@ _RSA_BITS = 2048
 
 
 class Algorithm(Enum):
-    """The key types that kubeadm supports. kubeadm's default is `rsa-2048`, but `ecdsa-p256` is much faster."""
+    """The key types that can be generated, both of which kubeadm supports. kubeadm's default is `rsa-2048`, but
+    `ecdsa-p256` is much faster.
+    """
 
     ECDSA_P256 = "ecdsa-p256"
     RSA_2048 = "rsa-2048"

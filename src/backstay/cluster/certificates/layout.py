@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 LOOPBACK_HOSTS = ("localhost", "127.0.0.1", "::1")
-"""The loopback names that are added to every server certificate."""
+"""The loopback names that are added to every new server certificate."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -41,7 +41,7 @@ class Action(Enum):
 @dataclass(frozen=True, slots=True)
 class PkiOptions:
     """The options for creating certificates. `hosts` are the servers' names and addresses, to which `LOOPBACK_HOSTS`
-    are always added.
+    are added for a new certificate.
     """
 
     directory: Path

@@ -1,7 +1,7 @@
 """Stops a local cluster's processes and, with `purge`, removes its files.
 
-Only files created by `cluster up` are removed. A data directory that existed before the cluster and any unknown files
-are kept.
+Only the cluster's own files and directories are removed. A data directory that existed before the cluster is kept, and
+so are unknown files next to `cluster.json`.
 """
 
 import os

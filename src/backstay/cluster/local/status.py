@@ -18,7 +18,7 @@ from backstay.text.values import hex_id
 @dataclass(frozen=True, slots=True)
 class MemberReport:
     """The status of a member. `lag` is the number of Raft entries by which it trails the leader. Sizes are in bytes,
-    and unknown values are None.
+    and unknown numbers are None.
     """
 
     name: str

@@ -145,8 +145,8 @@ def _require_room_for_servers(cluster: LocalCluster) -> None:
 
 
 def _restored(cluster: LocalCluster, tools: UpTools) -> HashPromise | None:
-    """Restore the members' data directories unless they already exist. Return the HashKV value that etcd should report
-    for the restored data, or None if nothing was restored.
+    """If the source is a snapshot file, restore the members' data directories unless they already exist. Return the
+    HashKV value that etcd should report for the restored data, or None if nothing was restored.
     """
     if file_status.exists(cluster.data):
         return None

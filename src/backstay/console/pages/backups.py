@@ -57,7 +57,9 @@ class Kept(NamedTuple):
     label: str
     value: str
     share: float | None
-    """The fraction of the limit that is used, or None if no objective is configured."""
+    """The fraction of the limit that is used, or the fraction of repositories that are accessible. None if no objective
+    is configured.
+    """
     details: str
 
 

@@ -156,7 +156,9 @@ def _drop_after(visit: Visit) -> Drop | None:
 
 
 def _since(visit: Visit, namespace: str) -> str:
-    """Return the URL of the changes since the displayed point in time, or an empty string if the page shows the latest state."""
+    """Return the URL of the changes since the displayed point in time, or an empty string if the page shows the latest
+    state or a source without backups.
+    """
     if (newest := _newer_state(visit)) is None:
         return ""
     inside = None if namespace == WITHOUT_NAMESPACE else namespace

@@ -4,7 +4,8 @@ Backups taken by this host are compared with etcd using their recorded revisions
 snapshot file on the host could belong to a different cluster, so it is considered only in these cases:
 
 * It contains this host's CA certificate.
-* It lists this member, and etcd is empty.
+* etcd is empty, and the file's metadata identifies this cluster.
+* etcd is empty, the CA certificate is unavailable, and the file lists one of this cluster's members.
 """
 
 import contextlib

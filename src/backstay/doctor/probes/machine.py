@@ -121,8 +121,8 @@ def with_processes(facts: Facts, host: Host) -> Facts:
 
 
 def _unused_peer_port(facts: Facts, host: Host) -> int | None:
-    """Return etcd's peer port if no member is connected to it. Return None if etcd's socket is not visible, as when
-    etcd runs in another network namespace.
+    """Return etcd's peer port if this member and other members are serving requests but nothing is connected to the
+    port. Return None if etcd's socket is not visible, as when etcd runs in another network namespace.
     """
     if not facts.serves or not facts.serving_peers:
         return None
@@ -256,7 +256,7 @@ def unmanaged_etcd(found: EtcdHost, options: ConnectionOptions | None, host: Hos
 
 
 def started_by_hand(host: Host) -> list[Installation]:
-    """Return the etcd processes on this host that have no unit or manifest. For an etcd in a container, such as under
+    """Return the etcd processes on this host that run outside containers. For an etcd in a container, such as under
     kind, the paths in its settings do not refer to host files.
     """
     return [found.etcd for found in running_etcds(host)]

@@ -255,8 +255,8 @@ def _of_last_recovery(host: Host, clock: Clock) -> tuple[Member, ...]:
 
 
 def _elsewhere(members: Iterable[Member], etcd: Installation, without: Iterable[Member]) -> list[Member]:
-    """Return the `members` that are on other hosts, without duplicates. Entries with the same name or address are
-    treated as the same member.
+    """Return the `members` that are on other hosts and not in `without`, omitting duplicates. Entries with the same
+    name or address are treated as the same member.
 
     Learners that have never started are omitted because they have neither data nor a vote.
     """

@@ -61,7 +61,8 @@ _OF_RECOVERIES = (".before-recover-", ".recovered-", ".recover-")
 def of_snapshot(path: Path, unpacking: Unpacking | None = None) -> StoredFacts:
     """Inspect a snapshot file, which may be compressed or encrypted, and verify its SHA-256.
 
-    If the file cannot be opened or is not a snapshot, an error is raised instead of returning findings.
+    A `FormatError` is returned as the `problem` of the result. Other errors are raised, for example if the file cannot
+    be opened or is recognised as another type of file.
     """
     try:
         with open_store(path, refuse_in_use=False, unpacking=unpacking) as store:
@@ -83,7 +84,7 @@ def of_member(
 
 
 def of_directory(data_dir: Path, log_dir: Path | None = None) -> StoredFacts:
-    """Inspect a data directory: its file names, database, complete WAL and Raft snapshots.
+    """Inspect a data directory: its file names, database, WAL and Raft snapshots.
 
     Pass `log_dir` if the WAL is outside `data_dir`. Writes by a running but unresponsive etcd can look like corruption,
     so files that appear corrupt are reread, and corruption is not reported while etcd is writing to them.

@@ -86,8 +86,8 @@ def _builder(
 
 
 def _copy_extensions(old: x509.Certificate, builder: x509.CertificateBuilder) -> x509.CertificateBuilder:
-    """Copy a certificate's extensions, adding client authentication to server certificates because each etcd member
-    acts as both.
+    """Copy a certificate's extensions, except for its alternative names and key identifiers. Client authentication is
+    added to server certificates because each etcd member acts as both.
     """
     for extension in old.extensions:
         value = extension.value

@@ -2,8 +2,7 @@
 repair.
 
 A slow host can take minutes to start etcd, and giving up too early would undo a correct repair. The wait therefore
-continues while etcd is not running, is not responding or cannot be examined, and log messages from before the repair
-are ignored.
+continues while etcd may still be starting or cannot be examined, and log messages from before the repair are ignored.
 """
 
 import re

@@ -155,12 +155,12 @@ class Repair:
 
     @property
     def has_way_back(self) -> bool:
-        """Whether undoing the repair would change anything."""
+        """Whether the repair has a step, other than a restart, that can be undone."""
         return any(step.can_be_undone and not isinstance(step, Restart) for step in self.steps)
 
     @property
     def affects_etcd(self) -> bool:
-        """Whether the repair affects the running etcd, so that the result has to be verified."""
+        """Whether the repair may affect the running etcd, so that the result has to be verified."""
         return any(
             not isinstance(step, WriteFile | Move | MakeDirectory | SetAccess | CopyFromContainer)
             for step in self.steps

@@ -186,8 +186,8 @@ def _store_with_the_data(facts: Facts) -> OtherStore | None:
     """Return another data directory that has newer data than the one that etcd uses, or None.
 
     A restore can bump the revision without adding data, so a bumped revision does not make a directory newer. A
-    directory created by a restore is considered only as a last resort, when etcd is empty and there are no backups.
-    Members that are accepting requests are assumed to have the latest data.
+    directory created by a restore is considered only as a last resort, when etcd is empty and there are no backups. If
+    this member and others are accepting requests, they are assumed to have the latest data.
     """
     if _unmounted_store(facts) is not None:
         return None

@@ -208,8 +208,8 @@ def _file_system(facts: Facts) -> Command:
 
 
 def _server_of_mount(facts: Facts) -> Command:
-    """Return a command that pings the server of an unresponsive mount. Tools that inspect mounts are avoided because
-    they would also hang.
+    """Return a command that pings the server of an unresponsive mount, or that prints /proc/mounts if the server is
+    unknown. Tools that access the mount are avoided because they would also hang.
     """
     server = _SERVER.match(facts.silent_mounts[0].source) if facts.silent_mounts else None
     return (

@@ -59,7 +59,7 @@ _NEWEST = 200
 @check("last-words", "the etcd log")
 def etcd_log(facts: Facts) -> Iterator[Finding]:
     """Report the latest etcd log line that matches a known cause. If there is none, report repeated symptoms or the
-    latest error.
+    latest error. For a healthy cluster, report only terminations by a signal.
     """
     if not isinstance(log := facts.log, Log):
         return

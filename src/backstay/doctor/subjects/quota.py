@@ -145,7 +145,9 @@ def _who_should_compact(facts: Facts) -> str:
 
 
 def _sizes(facts: Facts) -> Iterator[tuple[str, int, int, int | None]]:
-    """Yield (label for findings, database size, bytes in use, quota) for each known member."""
+    """Yield (label for findings, database size, bytes in use, quota) for each member that responded, and for the
+    database file if it was inspected.
+    """
     limit = quota_in(facts.flags) if facts.installation is not None else None
     measured = {member.id: member.reading.quota_bytes for member in facts.vitals if member.reading is not None}
     for health, status in facts.live.statuses if facts.live is not None else ():

@@ -1,4 +1,5 @@
-"""Findings and advice for an etcd that is running but slow or unstable, based on the analysis in `vitals.ailments`.
+"""Findings and advice for an etcd that is running but slow or unstable, based on the analysis in
+`vitals.diagnosed_causes`.
 
 Recovery is never advised here, because the data is intact and a restored etcd would have the same disk, network and
 clients.

@@ -276,7 +276,7 @@ not_loaded_by_api_server = rule(
 
 @rule(Link.PROCESS, "certificate-not-loaded", AUTHORITY_NOT_LOADED, explains=(CERTIFICATE_ISSUER, CERTIFICATE_REFUSED))
 def old_authority(facts: Facts, proof: Finding) -> Advice:
-    """Restart etcd, along with any static pods that are known to use old certificates."""
+    """Restart etcd. If etcd is among the static pods that are known to use old certificates, restart all of those pods."""
     assert facts.installation is not None
     if ETCD in facts.outdated_pods:
         return not_loaded.advise(facts, proof)

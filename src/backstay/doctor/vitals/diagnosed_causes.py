@@ -173,7 +173,7 @@ def _slow_disk(member: Vitals, members: Sequence[Vitals]) -> DiagnosedCause | No
 
 def stalled_syncs(member: Vitals, members: Sequence[Vitals]) -> int:
     """Count the fsyncs on `member` that took over a second in the last hour, using its log or, if that is unavailable,
-    its metrics.
+    its metrics. Defragmentations are excluded, as are backups if the metrics are used.
     """
     if member.log is not None:
         return len(delays_of(member, members, EventKind.SLOW_SYNC))

@@ -86,8 +86,8 @@ def with_sample(samples: Sequence[Sample], new: Sample) -> tuple[Sample, ...]:
     """Add `new` to `samples` and thin out the old samples. `new` is dropped if it follows the previous sample too
     closely.
 
-    All samples from the last hour are kept. For earlier times, one sample per hour is kept, plus the samples just
-    before and after a stall.
+    All samples from the last hour are kept. For the rest of the last 48 hours, one sample per hour is kept, plus the
+    samples just before and after a stall, up to a total of `MOST_SAMPLES`.
     """
     if samples and 0 <= new.time - samples[-1].time < _SPACING_SECONDS:
         # Skip a sample that follows the previous one too closely, because it could make one stall look like several.

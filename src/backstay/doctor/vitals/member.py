@@ -12,7 +12,7 @@ HOUR = 3600.0
 USUAL_HEARTBEAT_SECONDS = 0.1
 PAUSE_SECONDS = 0.3
 STALL_SECONDS = 1.0
-"""The fsync duration at which etcd logs a warning."""
+"""The delay that is treated as a stall. It matches the fsync duration at which etcd logs a warning."""
 _SLOW_READ_SECONDS = 0.25
 
 

@@ -272,8 +272,8 @@ class AsyncCaller:
         return True
 
     def _failure(self, problems: dict[Endpoint, errors.BackstayError], name: str) -> errors.BackstayError:
-        """Return the error for a call that failed on every endpoint. If members had no leader, report a timeout, as
-        would happen with a single endpoint.
+        """Return the error for a call that failed on every endpoint. If members had no leader and `requires_leader` is
+        not set, report a timeout, as would happen with a single endpoint.
         """
         leaderless = [str(endpoint) for endpoint, problem in problems.items() if problem.why == NO_LEADER]
         if len(problems) == 1 or not leaderless or self.options.requires_leader:

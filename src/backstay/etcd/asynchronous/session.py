@@ -23,15 +23,15 @@ class AsyncSession:
     deletes the attached keys.
 
     If no renewal succeeds in time, the lease is considered lost. Renewals nevertheless continue until etcd reports that
-    the lease has expired. etcd resets lease TTLs after an outage, and an application that ignores the loss is safer if
-    it keeps its locks.
+    the lease has expired or a non-retryable error occurs. etcd resets lease TTLs after an outage, and an application
+    that ignores the loss is safer if it keeps its locks.
     """
 
     def __init__(self, client: AsyncClient, *, ttl_seconds: int = DEFAULT_TTL_SECONDS) -> None:
         self.client = client
         self._lease_id: LeaseId | None = None
         self.ended = Event()
-        "An event that is set once it is certain that the lease, or the key attached to it, no longer exists."
+        "Set if the session ends before it is closed, because its lease or key is gone or renewal failed permanently."
         self._ttl_seconds = ttl_seconds
         self._process = os.getpid()
         self._safe_until = math.inf
@@ -99,7 +99,7 @@ class AsyncSession:
 
     @property
     def is_over(self) -> bool:
-        """Whether the session has definitely expired or has been closed."""
+        """Whether the session has ended permanently (see `ended`) or has been closed."""
         return self._is_over.is_set()
 
     @property

@@ -55,8 +55,8 @@ class AsyncWatcher(AsyncIterator[WatchBatch]):
         return batch
 
     async def poll(self, seconds: float) -> WatchBatch | None:
-        """Return the next batch, or `None` after `seconds` or if etcd only confirmed the watch. Raises `StopAsyncIteration`
-        once the watch is cancelled.
+        """Return the next batch, or `None` after `seconds` or if a response has nothing to deliver, such as etcd's
+        confirmation of the watch. Raises `StopAsyncIteration` once the watch is cancelled.
         """
         ends = time.monotonic() + seconds
         while not self.is_cancelled:

@@ -48,7 +48,8 @@ class Event(NamedTuple):
 @dataclass(frozen=True, slots=True)
 class WatchBatch:
     """The events in one watch response. An empty batch is a progress notification: all events up to `header.revision`
-    have been delivered.
+    have been delivered, unless an older etcd sent it in response to a progress request (see
+    `reports_progress_in_order`).
 
     If `is_fragment` is true, the next batch may contain more events from the same revision.
     """

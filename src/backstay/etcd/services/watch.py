@@ -60,8 +60,8 @@ class Watcher(Iterator[WatchBatch]):
         return batch
 
     def poll(self, seconds: float) -> WatchBatch | None:
-        """Return the next batch, or `None` after `seconds` or if etcd only confirmed the watch. Raises `StopIteration`
-        once the watch is cancelled.
+        """Return the next batch, or `None` after `seconds` or if a response has nothing to deliver, such as etcd's
+        confirmation of the watch. Raises `StopIteration` once the watch is cancelled.
         """
         ends = time.monotonic() + seconds
         while not self.is_cancelled:

@@ -22,7 +22,7 @@ class Dialed(NamedTuple):
 
 def dial(endpoint: Endpoint, options: ConnectionOptions, clock: Clock, *, waits: bool) -> Dialed:
     """Connect to `endpoint` within the dial timeout. If `waits` is set, retry failed attempts until the timeout
-    expires.
+    expires, except after a TLS or DNS error.
 
     Raises `EndpointUnreachable`, `EndpointTls`, `CredentialsUnreadable` or `CredentialsInvalid`.
     """

@@ -1,8 +1,8 @@
 """Read, check and build bbolt files, the format of etcd's database.
 
 `layout` defines the on-disk format, `pages` decodes individual pages and `reader` reads a file's data. `check` reports
-corruption, using `quick_check` as its fast path and the kinds of findings declared in `findings`. `builder` writes a
-new file in a single pass, and `append` extends an existing file.
+corruption, using `quick_check` as its fast path and the kinds of findings declared in `backstay.findings.etcd_files`.
+`builder` writes a new file in a single pass, and `append` extends an existing file.
 """
 
 from backstay.formats.bbolt.layout import Buffer, Meta

@@ -49,8 +49,8 @@ def build(
     """Write a database that contains `buckets` to `sink`. Buckets must be sorted by name and items by key.
 
     If `hashed` is set, also compute etcd's backend hash. With `in_any_order`, the buckets need not be sorted, but the
-    hash will not match etcd's. Raises `FormatError` if keys are out of order or have a size that bbolt does not allow,
-    in which case the output must be discarded.
+    hash matches etcd's only if they are. Raises `FormatError` if keys are out of order or have a size that bbolt does
+    not allow, in which case the output must be discarded.
     """
     writer = PageWriter(sink, page_size, hashed=hashed) if native.absent else NativeWriter(sink, page_size)
     headers: list[Item] = []

@@ -2,7 +2,7 @@
 
 This applies bbolt's own rules (docs/formats/etcd-files.md, section 1.9) and also checks both meta pages, inline
 buckets, element bounds and branch pages with a single child. Checking and reading share one pass: `StructureCheck.walk`
-yields each valid leaf while it collects findings, and reports and skips corrupt subtrees.
+yields each readable leaf while it collects findings, and reports and skips unreadable subtrees.
 
 bbolt has no checksums for values, so this check cannot detect corruption within a value.
 """
@@ -60,7 +60,7 @@ class StructureCheck:
         self._in_use[:2] = b"\1\1"
 
     def walk(self) -> Iterator[Visit]:
-        """Yield each bucket in name order, followed by its valid leaves in key order."""
+        """Yield each bucket in name order, followed by its readable leaves in tree order."""
         self.check_metas()
         buckets: list[tuple[tuple[bytes, ...], bytes]] = []
         for elements in self._tree((), self._database.meta.root):
@@ -162,7 +162,7 @@ class StructureCheck:
         yield elements
 
     def _tree(self, path: tuple[bytes, ...], root: int) -> Iterator[Elements]:
-        """Yield the valid leaves under page `root` in key order."""
+        """Yield the readable leaves under page `root` in tree order, including leaves that have findings."""
         database = self._database
         buffer, page_size, page_limit = database.buffer, database.page_size, self._page_limit
         in_use = self._in_use

@@ -23,7 +23,7 @@ from backstay.formats.bbolt.quick_check import keys_in_order
 from backstay.formats.bbolt.reader import MAX_DEPTH, Database, open_database
 
 NO_ROOT = 0
-"""The root page number that is used when both meta pages are destroyed."""
+"""The root page number of an inline bucket, and of a database whose meta pages are both destroyed."""
 
 _MAX_PAGES_SCANNED = 4096
 _LEAST_AGREEING = 2

@@ -14,7 +14,7 @@ from backstay.formats.bbolt.layout import Item
 lazy from backstay.formats.bbolt.appended_bucket import Grown, OldLeaves
 
 Sink = Callable[[list[bytes]], None]
-"""A callback that receives the file's bytes in order, starting at page 2."""
+"""A callback that receives the bytes of the written pages in order. For a new file, they start at page 2."""
 
 type PagePlace = tuple[bytes, int]
 """The first key and number of a page, as stored in its parent branch."""

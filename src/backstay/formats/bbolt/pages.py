@@ -1,6 +1,6 @@
 """Decode individual pages of a bbolt file (headers, branches and leaves) with bounds checks.
 
-These functions never read outside a page. They raise `FormatError` with the absolute offset instead.
+These functions never read outside a page. They raise `FormatError` with the offset instead.
 """
 
 from dataclasses import dataclass
@@ -15,7 +15,8 @@ class Elements(NamedTuple):
     """The elements of a leaf page, loaded into memory.
 
     `data` contains each element's key and value, concatenated in order. `spans` contains (flags, key start, value
-    start, value end) for each element, as offsets into `data`. `has_buckets` is true if any element is a bucket.
+    start, value end) for each element, as offsets into `data`. `has_buckets` is true if any element has a flag set,
+    which in a valid page means that it is a bucket.
     """
 
     data: bytes

@@ -127,8 +127,8 @@ class LogRemains:
 
 
 def _records(segment: Segment, damage: list[str]) -> Iterator[tuple[int, WalRecord]]:
-    """Yield (offset, record) for each intact record in `segment`, and append a description of each corrupt part to
-    `damage`.
+    """Yield (offset, record) for each intact record in `segment`, and describe the corrupt parts in `damage`.
+    Unreadable bytes at the end of the segment are not reported.
 
     A record is intact if its checksum follows from the previous record's checksum. Checksum records are accepted
     without verification.

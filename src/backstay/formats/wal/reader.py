@@ -172,7 +172,9 @@ class _Reading:
         return chosen
 
     def read_segment(self, segment: Segment, *, is_last: bool) -> None:
-        """Read all records in `segment`. Raises `_Stop` if the segment is corrupt."""
+        """Read all records in `segment`. Raises `_Stop` if the segment is corrupt, except for a torn record at the end
+        of the last segment.
+        """
         data = segment.data
         offset = 0
         try:

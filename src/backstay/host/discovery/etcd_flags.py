@@ -33,7 +33,7 @@ PATHS = (
     "peer-key-file",
     "peer-trusted-ca-file",
 )
-"""The etcd flags whose values are file or directory paths."""
+"""The etcd flags whose file or directory paths discovery resolves."""
 
 _OF_BITNAMI = {"data-dir": "/bitnami/etcd/data", "listen-client-urls": "http://0.0.0.0:2379"}
 _NEGATIVE = re.compile(r"-[0-9]+")
@@ -165,8 +165,9 @@ def _text(value: object) -> str:
 def client_urls(flags: Mapping[str, str]) -> tuple[str, ...]:
     """Return a member's client URLs in the order in which a local client should try them.
 
-    Listen addresses come before the advertised address, which a firewall may block. If etcd listens on all interfaces
-    (0.0.0.0), the advertised address comes first, because etcd's certificate may not be valid for 127.0.0.1.
+    Specific listen addresses come before the advertised address, which a firewall may block. If etcd listens on all
+    interfaces (0.0.0.0), the advertised address comes before 127.0.0.1, for which etcd's certificate may not be valid.
+    Unix sockets come last.
     """
     listening = _urls(flags.get("listen-client-urls", "")) or [DEFAULT_CLIENT_URL]
     advertised = [url for url in _urls(flags.get("advertise-client-urls", "")) if _host(url) not in EVERYWHERE]

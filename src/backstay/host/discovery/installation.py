@@ -223,8 +223,8 @@ class EtcdHost:
     `looked_at` lists the paths that were searched, and `findings` reports the files that could not be read or parsed.
 
     `manifests` is the kubelet's static pod directory, and `static_pods` lists every pod in it, including leftover
-    copies. `server` is the k3s or RKE2 server and `k0s` is the k0s controller, if installed. `has_dqlite` is true for
-    MicroK8s with its default datastore.
+    copies. `server` is the k3s or RKE2 server and `k0s` is the k0s controller, if installed. Either may be None if it
+    does not run the chosen etcd. `has_dqlite` is true for MicroK8s with its default datastore.
     """
 
     found: tuple[Installation, ...]
@@ -293,7 +293,9 @@ class EtcdHost:
 
     @property
     def unread_manifest(self) -> Finding | None:
-        """The finding for a file that is named like etcd's manifest but cannot be parsed, or None."""
+        """The first finding for a file in the manifests directory that cannot be read or parsed, such as etcd's
+        manifest, or None.
+        """
         return next((finding for finding in self.findings if finding.subject.startswith(f"{self.manifests}/")), None)
 
     def rivals_of(self, manifest: Path, program: str) -> tuple[StaticPod, ...]:

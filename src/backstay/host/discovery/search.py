@@ -200,7 +200,9 @@ def _is_known(path: str, found: list[Installation]) -> bool:
 
 
 def _without_repetitions(found: list[Installation]) -> list[Installation]:
-    """Remove duplicate installations, which are those that share a data directory or an external address."""
+    """Remove false matches (see `_is_wrong_guess`) and duplicate installations, which are those that share a data
+    directory or an external address.
+    """
     kept: list[Installation] = []
     for installation in (candidate for candidate in found if not _is_wrong_guess(candidate, found)):
         is_same_data = installation.data_dir is not None and any(

@@ -40,8 +40,8 @@ _TO_FILES = ("file", "append", "truncate")
 class UnitService:
     """The merged settings of a systemd service. Missing settings are empty strings.
 
-    `files` lists the files that were read: the unit, its drop-ins and then the environment files. `command` is the last
-    `ExecStart=`.
+    `files` lists the files that define the service: the unit (or its `SourcePath=`), its drop-ins and then the
+    environment files. `command` is the last `ExecStart=`.
     """
 
     files: Sequence[str]

@@ -180,8 +180,8 @@ def _member_notes(directory: Path) -> Iterator[Path]:
 
 
 def _remove_emptied(directory: Path, parts: Collection[str]) -> None:
-    """Remove the subdirectories of `directory` that are empty after the data directory swap. Only the parent
-    directories of the relative paths in `parts` are considered.
+    """Remove the parent directories of the relative paths in `parts`, up to and including `directory`, if the data
+    directory swap has left them empty.
     """
     for part in parts:
         for parent in Path(part).parents:

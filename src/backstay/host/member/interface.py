@@ -164,8 +164,8 @@ class HostMember(ABC):
         return False
 
     def wait_stopped(self, *, timeout: float, kill_after: float = math.inf) -> None:
-        """Wait until all of this member's processes have exited, killing them after `kill_after` seconds. Raises
-        `ComponentStuck` on timeout.
+        """Wait until all of this member's processes have exited. Implementations that can force a stop kill them after
+        `kill_after` seconds. Raises `ComponentStuck` on timeout.
         """
         is_running: Maybe[bool] = True
         for elapsed in poll(self.clock, timeout=timeout):

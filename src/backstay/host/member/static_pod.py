@@ -76,7 +76,7 @@ class StaticPodMember(HostMember):
 
     def stop(self) -> None:
         """Stop the pod by moving its manifest aside. Raises `ManifestLost` if the manifest exists in neither location,
-        or in both.
+        or if someone has created another one since it was moved aside.
         """
         parked = self._parked_manifest
         if not file_status.exists(parked.parent):

@@ -1,5 +1,5 @@
-"""Creates an object for each of a cluster's backup destinations in backstay.toml. All backups get their settings from
-this module.
+"""Creates an object for each of a cluster's backup destinations in backstay.toml. Both scheduled and manual backups of
+a configured cluster get their settings from this module.
 """
 
 import math

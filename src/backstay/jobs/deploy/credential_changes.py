@@ -1,8 +1,8 @@
 """Decides which environment variables `deploy` saves for a host's systemd units. All functions are pure.
 
-An operator's shell may contain a personal access key with more permissions than the host should have. A generic
-variable such as AWS_ACCESS_KEY_ID therefore never replaces a working credential, but a repository-specific variable
-(NAME_FOR_REPO) does.
+An operator's shell may contain a personal access key with more permissions than the host should have. After the first
+deployment, a generic variable such as AWS_ACCESS_KEY_ID therefore never replaces a working credential, but a
+repository-specific variable (NAME_FOR_REPO) does.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -196,7 +196,8 @@ def _is_irrelevant(
     """Check whether a generic credential (one that is not tied to a repository) is redundant. This is the case if
     either of the following is true:
 
-    * The same credential is already saved for one of the repositories.
+    * The same credential is already saved for one of the repositories. On the first deployment, a generic credential
+      must have been saved as well.
     * Every repository was given its own credential, and no key management service needs the generic one.
     """
     names = [storage.name for storage in request.storages if storage.scheme == scheme]

@@ -122,7 +122,9 @@ class Installation:
 
     @cached_property
     def storages(self) -> list[Storage]:
-        """The cluster's repositories, each with a flag for whether the saved credentials fail to open it."""
+        """The cluster's repositories, each with a flag for whether it is at a new location that the saved credentials
+        fail to open.
+        """
         return [
             Storage(name, parse_location(location).scheme, self._is_locked_out(name))
             for name, location in self.cluster.places.items()

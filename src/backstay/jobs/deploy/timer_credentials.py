@@ -37,7 +37,7 @@ class TimerCredentials:
     is the path of the configuration file, and `configuration` is its new content.
 
     A machine that does not take backups yet may be an operator's laptop. On such a machine, the credentials are saved
-    only if `sets_up` is true.
+    only if `sets_up` is true or the credentials file already exists.
     """
 
     def __init__(

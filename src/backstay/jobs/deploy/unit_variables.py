@@ -1,9 +1,10 @@
 """Saves environment variables from the user's shell to /etc/backstay/backstay-CLUSTER.env for the systemd units.
 
-`config init` and `config add` never overwrite credentials in the file, because the shell may contain an operator's
-personal key. They only add missing ones.
+`config init` and `config add` never overwrite generic credentials in the file, because the shell may contain an
+operator's personal key. They only add missing ones, although a repository-specific variable does replace its saved
+value.
 
-For `deploy`, the function `credential_changes` decides what is saved. Operators create a repository with their own key
+For `deploy`, the module `credential_changes` decides what is saved. Operators create a repository with their own key
 and then deploy with the host's key. A file that `config init` wrote and nobody has edited is therefore treated as not
 yet deployed.
 """

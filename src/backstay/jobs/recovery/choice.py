@@ -343,8 +343,8 @@ class SourceChooser(Closing):
         """Gather all recovery sources and select one. `--from` and `--at` restrict which source is selected, but all
         sources are still gathered.
 
-        Before the member's own files are used as the source, `refuse_running` is called so that the caller can reject a
-        member that is still running.
+        If `--from` specifies the member's own files to be used as they are, and etcd will not be stopped first,
+        `refuse_running` is called so that the caller can reject a member that is still running.
         """
         comparison = self._gather(found, member, etcd, beside, skip_hash_check=options.skip_hash_check)
         reader, named = comparison.reader, self._named

@@ -174,8 +174,8 @@ class RecoveryHost:
         return external_etcd(self.discover()) is not None or self.facts().api_server_port is not None
 
     def wait_for_kubectl(self) -> str:
-        """Wait for kubectl to work on this host after a recovery. Return the reason for failure, or "" if kubectl works
-        or the host has no API server.
+        """Wait for kubectl to work on this host after a recovery. Return the reason for failure, or "" if kubectl
+        works. Also return "" if the host has no API server or admin.conf, or if admin.conf uses the `unrouted` address.
         """
         host, clock = self.tools.host, self.tools.clock
         if not file_status.exists(host.path(ADMIN_CONF)) or not self.has_api_server():

@@ -79,7 +79,8 @@ class BootstrapJob:
 
 @contextmanager
 def bootstrap_job(here: RecoveryHost, planned: PlannedBootstrap, *, will_ask: bool) -> Iterator[BootstrapJob]:
-    """Yield a `BootstrapJob`, writing the new data directory in the background while the operator reviews the plan.
+    """Yield a `BootstrapJob`. Where possible, the new data directory is written in the background while the operator
+    reviews the plan.
 
     Data that the recovery has not used is deleted on exit.
     """

@@ -58,7 +58,7 @@ class PkiJob:
         self._members = [members.of_component(component) for component in self._components]
 
     def check(self) -> None:
-        """Raise `StartPrevented` if a component might fail to restart."""
+        """Raise `StartPrevented` if a component might fail to restart, unless the preflight checks are skipped."""
         if not self._tools.skip_preflight:
             require_restartable(self._members)
 

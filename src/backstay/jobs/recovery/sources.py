@@ -1,7 +1,8 @@
 """Finds the sources for `backstay recover`: either the one specified by `--from` or all that are known to this host and
 its backstay.toml.
 
-A location that cannot be opened is returned as a candidate with an error, so that the plan can mention it.
+In the latter case, a location that cannot be opened is returned as a candidate with an error, so that the plan can
+mention it.
 """
 
 from collections.abc import Callable, Iterator, Sequence

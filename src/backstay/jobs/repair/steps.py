@@ -62,7 +62,9 @@ class Repair:
         self.result = RepairResult(left=_unrepairable(planned))
 
     def run(self, confirm_losses: Callable[[], None]) -> None:
-        """Repair the repository's corrupt files first and its backups second, then verify the result."""
+        """Repair the repository's corrupt files first and its backups second, then verify the result. In a replica,
+        only the files are repaired.
+        """
         self._repair_files(confirm_losses)
         if self._planned.is_copy:
             return

@@ -76,7 +76,7 @@ class ReplacementPlan:
         """Return the key changes for one repository.
 
         A new private key (identity) gets access only if the key that it replaces had access. The exception is the key
-        in a new recovery kit, which is added to every repository.
+        in a new recovery kit, which is added to every encrypted repository.
         """
         present = {recipient.public for recipient in repository.trust.recipients}
         recipients = {}

@@ -23,7 +23,9 @@ from backstay.telemetry import SilentReporter
 
 
 def remembered_problems(last_backups: Iterable[LastBackup], access: Access, host: Host) -> tuple[Finding, ...]:
-    """Return the problems that `status` would report for the destination of each backup in `last_backups`."""
+    """Return the problems that `status` would report for the destination of each backup in `last_backups`. A remote
+    destination is not checked and only produces a note.
+    """
     return tuple(finding for last in last_backups for finding in _current_problems(last, access, host))
 
 

@@ -40,7 +40,7 @@ from backstay.telemetry import Reporter, SilentReporter
 
 _MOST_UNREAD = 12
 """The maximum number of uncached manifests that a report fetches from a remote repository. Above this limit, it uses
-the last recorded status.
+the last recorded status, if there is one.
 """
 
 

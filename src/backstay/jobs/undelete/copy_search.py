@@ -102,6 +102,7 @@ def _merit(choice: StateChoice) -> tuple[bool, int, bool, int]:
     * The result would undo a deletion, or undo an edit that the user wants to overwrite.
     * Its restore point is later.
     * Its history is more complete.
+    * It offers more alternatives.
     """
     accident = choice.accident
     if accident is None:

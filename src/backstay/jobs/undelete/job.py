@@ -97,7 +97,7 @@ class RestoreJob:
         self._reminder = opened.enter_context(ExitStack())
         self.whole: Planned | None = None
         """An alternative plan that restores everything lost in the incident. It is set only in interactive mode, and
-        only if it restores more than the objects that the user selected.
+        only if the plan for the user's selection leaves something to restore.
         """
         self.undo_command = ""
         """The command that undoes this restore by bringing back the objects that it replaced or deleted."""
@@ -120,7 +120,8 @@ class RestoreJob:
         return self._request.namespace
 
     def plan(self) -> Plan | None:
-        """Plan the restore of the selected objects. If the restore point contains none of them, warn and return None.
+        """Plan the restore of the selected objects. If the selected resource types or namespace do not exist at the
+        restore point, warn and return None.
 
         Raises `NamespaceEnding` or any error from `Restore.plan`.
         """
@@ -196,8 +197,8 @@ class RestoreJob:
                 self._widen(plan)
 
     def finish(self, plan: Plan) -> list[errors.BackstayError]:
-        """Back up the restored cluster and check the result of the restore. Returns the remaining differences that are
-        probably intentional. Errors from `ResultCheck.require_success` are propagated.
+        """Back up the original cluster if the restore wrote to it, and check the result of the restore. Return the
+        remaining differences that are probably intentional. Errors from `ResultCheck.require_success` are propagated.
         """
         if self._has_written and not self._request.into_other_cluster:
             self._finder.save_result(self._living.present)
@@ -208,7 +209,9 @@ class RestoreJob:
 
     @contextmanager
     def _recorded(self, plan: Plan) -> Iterator[None]:
-        """Record the number of objects written by the `with` block in the audit log, even if the block fails."""
+        """If `plan` changes the cluster, record the number of objects written by the `with` block in the audit log,
+        even if the block fails.
+        """
         begun = self._caller.clock.now()
         result = errors.Interrupted.kind.code
         try:

@@ -232,8 +232,8 @@ class KeyChoice:
         return Candidate(search.found_in[first.item.key], first.until, text)
 
     def _earlier_states(self, search: KeySearch) -> Iterator[Candidate]:
-        """Yield a restore point for each earlier value of the keys that are to be overwritten. The description of a
-        restore point does not include the value, because the value may be secret.
+        """Yield a restore point for each earlier value that the search found for the keys that are to be overwritten.
+        The description of a restore point does not include the value, because the value may be secret.
         """
         for key in sorted(search.earlier_values):
             for (item, until), stretch, history in search.earlier_values[key].values():

@@ -88,8 +88,9 @@ class RecentLosses:
         return losses in self._own
 
     def _contradicting(self, backup: Losses, scope: Scope) -> HistoryPart | None:
-        """Return the running etcd's revision history if it contradicts `backup`, or None. It contradicts the backup if
-        it shows that an object in `scope` was deleted or edited at a revision for which the backup has different data.
+        """Return the running etcd's revision history if it contradicts `backup` and still contains the start of the
+        most recent incident, or None. It contradicts the backup if it shows that an object in `scope` was deleted or
+        edited at a revision for which the backup has different data.
         """
         live, saved = self._history.live, backup.objects
         if live is None or live.first > saved.revision or not is_same_etcd(saved, live.objects):
@@ -119,7 +120,9 @@ class RecentLosses:
         return True
 
     def continues(self, backup: Losses) -> bool:
-        """Check whether etcd's history continues from `backup` without a gap."""
+        """Check whether etcd's history continues from `backup` without a gap. A backup that the search has discarded
+        (see `is_abandoned`) is also treated as having no gap.
+        """
         return backup in self._continued
 
     def source_of(self, loss: Loss) -> str:

@@ -425,7 +425,7 @@ class StateSearch:
 
     def _losses(self, losses: Losses, scope: Scope, present: Present) -> Iterator[Loss | Horizon]:
         """Return the deletions and edits that can be read and may be relevant to the search, newest first. Those found
-        in a backup's revision history do not have timestamps.
+        in a backup's revision history usually do not have timestamps.
         """
         relevance = Relevance(lambda: self._sought)
         return relevance.noting(self._read_losses(losses, scope, present, relevance))
@@ -505,7 +505,7 @@ class StateSearch:
         """Yield pairs of consecutive restore points, newest first. The restore points used are the backups and the end
         of each archived period between them.
 
-        Opening a restore point is slow, so a pair is skipped if nothing in `scope` changed between its two points.
+        Opening a restore point is slow, so a pair may be skipped if nothing in `scope` changed between its two points.
         """
         timeline = self._timeline
         if self._newest.window is not None:

@@ -125,7 +125,8 @@ class StateFinder:
     @contextmanager
     def for_restore(self, scope: Scope, present: Present, selection: Command) -> Iterator[ChosenState]:
         """Yield the restore point that the user specified or, by default, the one before the last incident in `scope`.
-        Raises `SourceUnclear` if there are several candidates and the user cannot be prompted to choose.
+        Raises `SourceUnclear` if there are several candidates and the user cannot be prompted to choose, except in a
+        dry run.
 
         `selection` contains the command-line arguments that select the objects.
         """
@@ -412,8 +413,8 @@ def _gap_text(gap: Gap, now: datetime) -> str:
 
 
 def _warn_of_other_states(choice: StateChoice, reporting: Reporter) -> None:
-    """Warn that other restore points could also be the intended one. Read-only commands use this warning instead of
-    prompting the user to choose.
+    """Warn that other restore points could also be the intended one, if an object was deleted more than once or older
+    backups could not be searched. Read-only commands use this warning instead of prompting the user to choose.
     """
     _warn_if_unsearched(choice, reporting)
     if choice.deleted_twice is not None:

@@ -5,8 +5,8 @@
     audit.add_past(...)                           every older revision, because the file still contains deleted objects
     audit.findings()
 
-Each module implements one check and declares its findings. `Terms` contains the other inputs: the encryption
-configuration, the Kubernetes release that will read the data, and the current time. Only `source` reads a database.
+Each check is implemented in its own module. `Terms` contains the other inputs: the encryption configuration, the
+Kubernetes release that will read the data, and the current time. Only `source` reads a database.
 """
 
 from backstay.kube.audit.audit import Audit, Terms

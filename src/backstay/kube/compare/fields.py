@@ -118,8 +118,8 @@ class _Comparison:
             self._note((*path, "\0order"), [",".join(name) for name in mine], [",".join(name) for name in other])
 
     def _by_position(self, path: tuple[str, ...], before: list[Any], after: list[Any]) -> None:
-        """Compare two lists whose elements have no merge key. Equal elements match at any position, and the rest are
-        compared in order.
+        """Compare two lists whose elements have no merge key. Equal elements match at any position. The rest are
+        compared in order if both lists have the same length, and are otherwise reported as removed or added.
         """
         left, right = _unmatched(before, after)
         if not left and not right:
@@ -198,7 +198,8 @@ def _are_plain(elements: list[Any]) -> bool:
 #     ports: [{containerPort: 80, protocol: TCP}]       by containerPort and protocol; in a Service, by port and protocol
 #     conditions: [{type: Ready, ...}]                  by type
 #
-# A list is compared by name only if every element on both sides has a unique name. All other lists are compared by position.
+# A list is compared by name only if every element on both sides has a unique name. All other lists of objects are
+# compared by position.
 
 
 _BY_NAME = (

@@ -1,7 +1,7 @@
 """Converts custom resources to a served version and applies the schema defaults from their CustomResourceDefinition.
 
 Without a conversion webhook, versions differ only in name. If the CRD has a webhook, conversion requires the running
-cluster, so backstay leaves the object as stored.
+cluster, so backstay leaves the object in its stored version.
 """
 
 import copy

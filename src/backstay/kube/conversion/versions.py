@@ -4,8 +4,9 @@
     Deployment     extensions/v1beta1              ->  apps/v1
     ResourceClaim  resource.k8s.io/v1beta2         ->  v1, which has the same fields
 
-An alpha or beta version is converted to a stable version, or else to another beta version, provided that the release
-serves the new version and it supports all of the object's fields. Otherwise, the object is left as stored.
+An alpha or beta version that is no longer served is converted to a stable version, or else to another beta version,
+provided that the release serves the new version and it supports all of the object's fields. Otherwise, the object is
+left as stored.
 """
 
 import re

@@ -45,7 +45,7 @@ class StepKind(IntEnum):
 
 class FieldStep(NamedTuple):
     """The decoding step for one field. The `how` attribute is the step's parameter: depending on `kind`, it is the
-    decoding plan of a nested message, a conversion function or a bit width.
+    decoding plan of a nested message, a conversion function, a bit width or, for a double, whether zero is kept.
     """
 
     kind: StepKind

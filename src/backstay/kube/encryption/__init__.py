@@ -7,7 +7,7 @@
 order. `providers` and `kms` decrypt values, `secretbox` implements one of the ciphers, and `kms_plugin` calls a KMS
 plugin.
 
-Only `store_encryption` and `kms_cipher` encrypt, so that backstay's embedded server can use the same configuration as
+`store_encryption` and `kms_cipher` also encrypt, so that backstay's embedded server can use the same configuration as
 an API server.
 
 `readability` checks whether an API server could decrypt an entire database, and `missing_keys` adds the keys that it

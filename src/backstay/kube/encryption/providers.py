@@ -102,7 +102,7 @@ def encrypt_cbc(secret: bytes, plain: bytes, initialisation_vector: bytes) -> by
 
 
 def is_garbage(plain: bytes) -> bool:
-    """Check whether `plain` does not match any encoding that an API server stores.
+    """Check whether `plain` does not match any known encoding.
 
     Random bytes may begin with a brace, so JSON must also be valid UTF-8.
     """

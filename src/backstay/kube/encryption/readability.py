@@ -135,8 +135,8 @@ def check_source(
 
 
 def newest_values(source: Source, prefix: str) -> dict[str, KeyValue]:
-    """Return the most recently written value of each resource, which shows how the API servers currently encrypt it. No
-    other values are read.
+    """Return the most recently written value of each resource that is not in `SPECIAL`, which shows how the API servers
+    currently encrypt it. No other values are read.
     """
     layout = Layout([prefix])
     newest: dict[str, Entry] = {}

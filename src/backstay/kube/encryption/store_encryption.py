@@ -5,8 +5,8 @@ EncryptionConfiguration.
 * Other keys are only encrypted if the configuration lists `*.*`.
 * `ranges`, API server leases and `compact_rev_key` are never encrypted, because the API server needs them in plaintext.
 
-Only `aesgcm` and KMS v2 are used for encryption. The other providers do not bind a value to its etcd key, so they are
-only used for decryption. Values that a client has already encrypted are stored unchanged.
+Only `aesgcm` and KMS v2 are used for encryption. The other providers do not always bind a value to its etcd key, so
+they are only used for decryption. Values that a client has already encrypted are stored unchanged.
 """
 
 from collections.abc import Callable, Iterable

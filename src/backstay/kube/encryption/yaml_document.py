@@ -88,7 +88,9 @@ def _first_document(text: str) -> Document:
 
 
 def plain(value: Any) -> Any:
-    """Replace each `Unquoted` in `value` with a Python number or boolean, so that it can be serialised as YAML."""
+    """Replace each `Unquoted` in `value` with a Python number or boolean, so that it can be serialised as YAML. A
+    scalar that PyYAML cannot convert becomes a string.
+    """
     if isinstance(value, Unquoted):
         try:
             return yaml.safe_load(value.text)

@@ -6,7 +6,7 @@ too.
 
 Since 1.22, the API requires a structural schema, in which every node has a type or preserves unknown fields. Without
 `preserveUnknownFields`, the server prunes fields that are not in the schema, so `x-kubernetes-preserve-unknown-fields`
-is set on every object in the schema.
+is set on the objects in the schema that do not specify `additionalProperties`.
 """
 
 from typing import Any

@@ -2,8 +2,8 @@
 
 The `exclusions` module answers a similar question for exports, but it assumes a new cluster in which all components are
 starting. A running cluster recreates less. The API server creates its roles only at startup, and a kubelet registers
-its Node only at startup. A Deployment does not recreate a ConfigMap even if it owns one. An object is therefore treated
-as recreated by a controller only if its type and its owner's type are listed in this module.
+its Node only at startup. A Deployment does not recreate a ConfigMap even if it owns one. Apart from pods, an object is
+therefore treated as recreated by its owner only if its type and its owner's type are listed in this module.
 """
 
 from enum import Enum, auto

@@ -54,7 +54,9 @@ class Fate(Enum):
 
 
 class Volume(NamedTuple):
-    """A PersistentVolume whose PVC was deleted. `where` is the CSI driver and volume handle, or else the volume type."""
+    """A PersistentVolume that was deleted, or whose PVC was deleted. `where` is the CSI driver and volume handle, or
+    else the volume type.
+    """
 
     name: str
     claim: str
@@ -181,8 +183,8 @@ def _comes_by_itself(obj: KubernetesObject | None, context: ExportContext) -> bo
 def _is_missed(obj: KubernetesObject, context: ExportContext, before: Objects, after: Objects) -> bool:
     """Check whether a deleted object should be reported as lost.
 
-    An object is not reported if it is replaced automatically, or if it was only deleted as a side effect of deleting
-    its owner or namespace.
+    An object that a controller maintains is not reported if it is replaced automatically, or if it was only deleted as
+    a side effect of deleting its owner or namespace.
     """
     identity, json = obj.identity, obj.json or {}
     creator = creator_of(identity, json, left_out(identity, obj.json, context), context)

@@ -69,14 +69,15 @@ class Reach(NamedTuple):
 class Accident:
     """An incident: a group of related object deletions and edits.
 
-    `first` is the earliest deletion or edit. `is_named` is true if the incident affected objects that the user
-    specified, and `has_overwritten` is true if it affected objects that the user asked to overwrite.
+    `first` is the earliest change. `is_named` is true if the incident affected objects that the user specified, and
+    `has_overwritten` is true if it affected objects whose edits are treated as losses, such as the objects that the
+    user asked to overwrite.
     """
 
     def __init__(self, last: Loss) -> None:
         self.first = self.last = last
         self.first_overwritten = last
-        """The incident's first deletion or edit of an object that the user asked to overwrite. If it affected no such
+        """The incident's first deletion or edit of an object whose edits are treated as losses. If it affected no such
         object, this is the incident's last deletion or edit.
         """
         self.is_named = self.has_overwritten = False
@@ -142,7 +143,7 @@ class Accident:
         return self.first.losses.objects.at(self.first.revision)
 
     def newer_versions(self) -> list[Loss]:
-        """Return the deletions of objects that were created or changed after the incident started.
+        """Return the deletions of user-managed objects that were created or changed after the incident started.
 
         The restore point is older than the incident, so it does not contain the versions that were deleted.
         """

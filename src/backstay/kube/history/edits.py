@@ -30,7 +30,7 @@ def is_edit(identity: Identity, before: JsonObject, after: JsonObject, context: 
 
 
 def changes_content(identity: Identity, before: JsonObject, after: JsonObject, context: ExportContext) -> bool:
-    """Check whether a write changed anything in an object other than its status or replica count. It does not matter
+    """Check whether a write changed the content of an object, ignoring its status and replica count. It does not matter
     who made the write.
 
     Binding a PVC to a PersistentVolume does not count as a change. It only adds fields and completes the creation of

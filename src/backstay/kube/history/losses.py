@@ -125,7 +125,8 @@ class Horizon(NamedTuple):
         """Check whether `loss` happened so soon after the start of the readable history that the incident may have
         begun earlier, in the unreadable part.
 
-        Return False if `loss` has no timestamp, because losses from different sources are grouped only by time.
+        Return False if `loss` has no timestamp, because losses from different sources are normally grouped only by
+        time.
         """
         return loss.time is not None and loss.time - self.time <= NEAR
 

@@ -45,8 +45,8 @@ class Step(NamedTuple):
     time: str
     identity: Identity
     event: str
-    """One of `created`, `changed`, `deleted` or `found`. `found` means that the object was created before the trace's
-    first revision.
+    """One of `created`, `changed`, `deleted` or `found`. `found` means that the object already existed when it became
+    part of the trace.
     """
     details: tuple[str, ...]
     authors: tuple[Author, ...]

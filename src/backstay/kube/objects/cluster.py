@@ -324,7 +324,7 @@ class Objects(Closing):
     def past(
         self, choice: Choice = ANYTHING, *, is_wanted: Callable[[KeyValue], bool] = lambda item: True
     ) -> Iterator[Past]:
-        """Yield every stored revision of the selected objects, in revision order.
+        """Yield every stored revision of the selected objects up to `revision`, in revision order.
 
         Revisions that `is_wanted` rejects are skipped without being decoded.
         """
@@ -376,7 +376,7 @@ class Objects(Closing):
         return (item for item in source.items(selection, at) if sieve.may_hold(item.value))
 
     def selections(self, choice: Choice, seek: Seek | None = None) -> Iterator[Selection]:
-        """Yield the smallest key ranges that contain the selected objects. For a file source, each range requires a full scan."""
+        """Yield key ranges that contain the selected objects. For a file source, each range requires a full scan."""
         if choice.resource is None:
             yield Selection(seek=seek)
             return

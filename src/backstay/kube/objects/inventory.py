@@ -1,6 +1,6 @@
 """Summarise the contents of a source, for error messages about objects that it does not contain.
 
-    inventory(objects).text(["deployments.apps"], "shop")
+    inventory(entries, layout).text(["deployments.apps"], "shop")
     -> "deployments.apps are in web (3), api (1)"
     -> "the source contains pods (120), configmaps (30)"
     -> "the keys in the source begin with /kubernetes.io/ (210), /calico/ (12)"

@@ -139,7 +139,7 @@ def revision_at(objects: Objects, time: datetime) -> Revision | None:
 
 
 class _Tick(NamedTuple):
-    """A write to a Lease or Event, with the previous version of the Lease if it is stored."""
+    """A write to a Lease or Event, with the previous version of the Lease if it was read in the same scan."""
 
     record: Record
     previous: KeyValue | None

@@ -68,7 +68,7 @@ class Target:
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
 class Patch:
     """One patch from a patch file. `content` is a list for a JSON patch or a map for a merge patch, and `place` is the
-    file name and line number.
+    file name and the patch's position in that file.
     """
 
     target: Target

@@ -40,8 +40,8 @@ class Patcher:
         `is_revision` indicates that the object is a rollout revision. Only patches whose target specifies a kind apply
         to such an object.
 
-        If `obj` has been cleaned up for export, `stored` is the original object. A patch may then also remove or
-        replace fields that exist only in the original.
+        If `obj` has been cleaned up for export, `stored` is the original object. A patch may then also remove fields
+        that exist only in the original.
         """
         patches = [
             patch for patch in self._targeting(identity, obj) if not is_revision or "kind" in patch.target.patterns

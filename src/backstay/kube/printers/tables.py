@@ -51,7 +51,7 @@ def in_memory(heading: Sequence[Row], rows: Iterable[tuple[JsonObject, Row]]) ->
 
 
 def draw(sections: Sequence[Section], options: Options, context: Context) -> str:
-    """Render a table for each non-empty section, separated by blank lines."""
+    """Render a table for each non-empty section. If headings are shown, the tables are separated by blank lines."""
     return "".join(drawn(sections, options, context, in_memory))
 
 

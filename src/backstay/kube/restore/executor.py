@@ -60,7 +60,7 @@ class _Rounds:
         return any(isinstance(failure, NotYet) for failure in self._failures.values())
 
     def run(self) -> bool:
-        """Attempt each pending task once, and return True if at least one succeeded."""
+        """Attempt each task that is due once, and return True if at least one succeeded."""
         before = len(self._done)
         for batch in self._schedule.batches:
             tasks = [task for task in batch if self._is_due(task)]

@@ -58,7 +58,9 @@ def claim_of(volume: JsonObject, look_up: LookUp) -> JsonObject | None:
 
 
 def linked_owners(step: Step, found: JsonObject, look_up: LookUp) -> list[JsonObject] | None:
-    """Return the owner references of `found` with the missing ones added, or None if none are missing."""
+    """Return the owner references of `found` with the missing references to live owners added, or None if there are
+    none to add.
+    """
     present = references = mappings(found, "metadata", "ownerReferences")
     for owner, reference in step.owners:
         living = look_up(reference)

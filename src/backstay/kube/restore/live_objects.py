@@ -24,8 +24,8 @@ from backstay.kube.values import Identity, JsonObject, KubernetesObject
 _Name = tuple[str, str]
 _Type = tuple[str, str]
 _MOST_FAILED_READS = 5
-"""The maximum number of failed reads for one type. The remaining objects are then not requested, because each failure
-can take as long as a webhook timeout.
+"""The maximum number of failed reads for a type that cannot be listed. The remaining objects are then not requested,
+because each failure can take as long as a webhook timeout.
 """
 
 
@@ -43,8 +43,8 @@ class Forecast:
         """Return an object as it is expected to be when the restore starts writing, or None if it will not exist by
         then.
 
-        An object that is already Terminating is still returned, so that the plan can report what its deletion is
-        waiting for.
+        An object that is already Terminating is still returned unless it is in `objects`, so that the plan can report
+        what its deletion is waiting for.
         """
         is_doomed = reference.namespace in self.namespaces and not is_terminating(present)
         return self.objects.get(reference, None if is_doomed else present)

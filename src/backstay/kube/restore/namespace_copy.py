@@ -53,7 +53,9 @@ class NamespaceCopy:
     notes: dict[Reference, list[str]]
     suspended: set[Reference]
     left_out: tuple[tuple[KubernetesObject, str], ...]
-    """The objects in the original namespace that are not copied, each with the reason."""
+    """The objects in the original namespace that are not copied, each with the reason. Transient records such as Events
+    and Leases are not listed.
+    """
     outside: dict[Reference, list[str]]
     """The objects elsewhere in the cluster that refer to the original namespace, with the referring fields. These
     objects do not apply to the new namespace.
@@ -63,7 +65,9 @@ class NamespaceCopy:
         """Yield the notes to show the user for an object in the new namespace. `obj` has the user's patches applied."""
         reference = Reference.to(identity)
         if reference not in self.notes:
-            return  # The object is a cluster-scoped class or a CRD, which the original namespace and its copy share.
+            # The object is a cluster-scoped dependency, such as a class or a CRD, which the original namespace and its
+            # copy share.
+            return
         yield from self.notes[reference]
         if reference in self.suspended and is_true(obj, "spec", "suspend"):
             yield "is suspended so that the same jobs do not run in both the copy and the original"

@@ -41,7 +41,7 @@ def absent_objects(objects: Objects, living: Living) -> Iterator[KubernetesObjec
 
 def is_missed(obj: KubernetesObject, context: ExportContext) -> bool:
     """Check whether a deleted object can only be recovered by a restore. Volumes whose disks were deleted with their
-    PVC are excluded.
+    PVC are excluded, as are objects whose type is unknown or no longer served.
     """
     why = left_out(obj.identity, obj.json, context)
     creator = creator_of(obj.identity, obj.json or {}, why, context)
@@ -74,7 +74,8 @@ def with_commands(
 ) -> OtherLosses:
     """Describe the `missing` objects and the commands that restore them.
 
-    One command restores all ordinary objects. Each object that could grant access gets a separate command.
+    One command restores all ordinary objects. Each object that could grant access gets a separate command, unless the
+    first command already covers it.
     """
     ordinary = [obj for obj in missing if not requires_name(obj.identity) and Reference.to(obj.identity) not in revoked]
     withheld = uncovered(missing, ordinary)

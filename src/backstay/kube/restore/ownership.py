@@ -68,7 +68,9 @@ class Ownership:
                 yield obj
 
     def workload(self, step: Step) -> Reference | None:
-        """Return the workload that controls the pod's replica count, or None for static pods and for objects that are not pods."""
+        """Return the workload that controls the pod's replica count, or None for static pods, standalone pods and
+        objects that are not pods.
+        """
         controller = controller_of(step.stored) if step.identity.group_resource == "pods" else {}
         direct = next((reference for owner, reference in step.owners if owner is controller), None)
         if direct is None or direct.kind == "Node":

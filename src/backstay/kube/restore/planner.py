@@ -214,7 +214,7 @@ class Planner:
 
     def remaining(self, step: Step) -> tuple[FieldChange, ...]:
         """Return the fields in which a restored object still differs from the source. Objects that controllers maintain
-        are not compared.
+        are not compared unless they were overwritten.
         """
         living = step.living or {}
         if (step.creator is not Creator.NOBODY and step.action is not Action.OVERWRITE) or step.lacks_only_links:
@@ -521,7 +521,7 @@ class Planner:
                 self._compare(step)
         else:
             if self.is_other_cluster:
-                # The backed-up object contains the original cluster's certificate, which is wrong for this cluster.
+                # The backed-up object may contain the original cluster's certificate, which is wrong for this cluster.
                 # Leave it to the controller to recreate the object.
                 step.creator = Creator.ONLY_CONTROLLER
             step.workload = self._ownership.workload(step)
@@ -599,8 +599,8 @@ class Planner:
         return self._is_excluded(reference) and is_gone(self._living.referred(reference))
 
     def _make_body(self, step: Step) -> bool:
-        """Build the step's request body. If the API server does not serve the object's type, defer or skip the step and
-        return False.
+        """Build the step's request body. If the API server does not serve the object's type, and restoring a CRD would
+        not change that, defer or skip the step and return False.
         """
         identity, made = step.identity, self._body(step)
         endpoint = self._endpoint(identity, made)
@@ -659,7 +659,7 @@ class Planner:
         return is_aggregated and is_gone(self._living.referred(reference))
 
     def _require(self, reference: Reference) -> Step | None:
-        """Add a dependency to the plan and return its step, or None if it is excluded or not in the source."""
+        """Add a dependency to the plan and return its step, or None if it is excluded, withheld or not in the source."""
         if reference not in self._steps and (found := self.stored(reference)) is not None:
             self._consider(found, is_dependency=not self._is_selected(found), is_needed=True)
         return self._steps.get(reference)

@@ -64,8 +64,9 @@ class Remover:
         raise NotYet(f"{STILL_THERE}; {pending_deletion(found)}", Cause.DELETION)
 
     def renew(self, obstacle: Obstacle, successor: JsonObject) -> bool:
-        """Handle a blocking object that a controller has recreated right after its removal. If the new object
-        (`successor`) is unchanged from the saved one, treat it as the blocking object from now on and return True.
+        """Handle a blocking object that a controller has recreated right after its removal. If the object was removed
+        because of an immutable field and the new object (`successor`) is unchanged from the saved one, treat the new
+        object as the blocking object from now on and return True. The number of renewals is limited.
         """
         self._renewals[obstacle] += 1
         if obstacle.kind is not ObstacleKind.FIXED_FIELD or self._renewals[obstacle] > _TRIES:

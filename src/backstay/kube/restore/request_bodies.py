@@ -75,8 +75,8 @@ def restored_status(identity: Identity, stored: JsonObject, living: JsonObject) 
 
 
 def _for_same_cluster(resource: str, stored: JsonObject, made: JsonObject) -> JsonObject:
-    """Add the object's finalizers and node assignment. These are valid only when restoring to the cluster that the
-    object came from.
+    """Add the object's finalizers, unless it is a pod or was terminating, and a pod's explicit node assignment. These
+    are valid only when restoring to the cluster that the object came from.
     """
     finalizers = mapping(stored, "metadata").get("finalizers")
     if finalizers and resource != "pods" and not is_terminating(stored):

@@ -260,7 +260,9 @@ class Restore:
             save_replaced(plan, self._objects, self._living, undo_file, LocalDisk())
 
     def abandoned_plan(self) -> Plan:
-        """Return a plan for reporting a restore that could not start, with every missing object marked as failed."""
+        """Return a plan for reporting a restore that could not start. Each missing object that the restore was expected
+        to bring back is marked as failed.
+        """
         self._living.forget()
         plan = self.plan()
         plan.retained = []
@@ -351,7 +353,8 @@ class Restore:
 
     def find_other_losses(self, plan: Plan, accident: LostObjects | None, command: Command) -> None:
         """Find the objects that were lost in the incident and are still missing, but are not part of the plan. Store
-        them in `plan.other_losses`.
+        them in `plan.other_losses`. The search is skipped for a different cluster, a copy of a namespace, a partial
+        snapshot, or a restore with `--missing-in`.
 
         `accident` lists the objects lost in the incident. If it is None, the whole source is searched instead.
         `command` is the restore command for the restore point that contains these objects.

@@ -33,7 +33,7 @@ class ResultCheck:
     def require_success(self, plan: Plan) -> None:
         """Raise `RestoreIncomplete`, `RestoreRefused` or `RestoreConflict` if objects do not match the source.
 
-        Objects that the user chose to keep, and changes made after the incident, are not errors.
+        Objects that the user chose to keep, and edits made after the incident, are not errors.
         """
         failed = sorted((step for step in plan.steps if step.problem), key=lambda step: step.cause is Cause.OTHER_STEP)
         if failed:

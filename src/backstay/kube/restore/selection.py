@@ -84,6 +84,7 @@ def choose(objects: Objects, wanted: Wanted) -> Iterator[KubernetesObject]:
 
 def dependents(objects: Objects, wanted: Wanted, deleted: Collection[Reference]) -> Iterator[KubernetesObject]:
     """Yield the objects that Kubernetes directly or indirectly deletes or orphans along with the `deleted` objects.
+    Objects that `wanted` already selects, excludes, or filters out with `missing_in` may be omitted.
 
     The owners of an undecodable object are unknown, so it is treated as a dependent of any custom resource that could
     own it.

@@ -1,7 +1,8 @@
 """Apply the user's patches to the steps of a restore plan.
 
-Patches apply only to objects that are being created or that the user specified by name. Other existing objects may be
-in use: for example, a patch that sets replicas to zero must not stop the workloads that survived.
+Patches apply only to objects that are being created, or that the user specified by name or asked to overwrite. Other
+existing objects may be in use: for example, a patch that sets replicas to zero must not stop the workloads that
+survived.
 """
 
 from collections.abc import Container
@@ -24,8 +25,8 @@ from backstay.kube.values import JsonObject
 
 
 class StepPatches:
-    """The patches for one restore plan. Objects that the user specified by name (`named`) are patched even if they
-    already exist.
+    """The patches for one restore plan. Objects that the user specified by name or asked to overwrite (`named`) are
+    patched even if they already exist.
     """
 
     def __init__(
@@ -40,7 +41,9 @@ class StepPatches:
         )
 
     def apply(self, step: Step) -> None:
-        """Replace the step's object with its patched version. Raise `PatchInvalid` if a patch cannot be applied."""
+        """Replace the step's object with its patched version. Raise `PatchInvalid` if a patch cannot be applied, unless
+        the object already exists and would not be patched anyway.
+        """
         try:
             self._apply_patches(step)
         except errors.PatchInvalid:
@@ -58,7 +61,7 @@ class StepPatches:
 
     def spare(self, step: Step, living: JsonObject | None) -> bool:
         """Cancel the patches for an object that already exists in its unpatched form, unless the user specified the
-        object by name. Return True if the step was changed.
+        object by name or asked to overwrite it. Return True if the step was changed.
         """
         if not (step.is_patched and self._is_spared(step, living)):
             return False

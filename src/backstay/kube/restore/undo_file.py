@@ -67,7 +67,7 @@ def saved_objects(directory: Path) -> Iterator[tuple[Path, list[JsonObject]]]:
 
 
 def replaced_versions(directory: Path) -> set[tuple[str, str]]:
-    """Return the UID and `resourceVersion` of each object in the undo files in `directory`."""
+    """Return the UID and `resourceVersion` of each object in the undo files in `directory`, except for CRDs."""
     return {
         (text(obj, "metadata", "uid"), text(obj, "metadata", "resourceVersion"))
         for _, saved in saved_objects(directory)

@@ -4,8 +4,8 @@
   `defect`).
 * An object that was left to a controller must exist or have a replacement (see `successors`).
 
-The restore itself creates an object that was deleted after planning or that its controller does not create in time. Any
-other failure is recorded in the step's `problem`.
+Where possible, the restore itself creates a kept object that was deleted after planning, or an object that its
+controller does not create in time. Any other failure is recorded in the step's `problem`.
 """
 
 import time
@@ -59,7 +59,7 @@ class Verification:
         """Verify the restored objects by polling the cluster. The results are stored in each step's `problem`, `fields`
         and `living` attributes.
 
-        Return True if verification timed out after `wait_seconds` without progress.
+        Return True if verification timed out, which happens after at most `wait_seconds` without progress.
         """
         max_wait = min(wait_seconds, WAIT_SECONDS)
         if not self._plan.writing or any(step.problem for step in self._plan.attempted):
@@ -122,7 +122,9 @@ class Verification:
         return [step for step in steps if step.problem], missing
 
     def _inspect(self, step: Step) -> bool:
-        """Verify an object that the restore wrote or left unchanged, and return True if the object exists."""
+        """Verify an object that the restore wrote or left unchanged, and return True if the object exists and is not
+        being deleted.
+        """
         found = self._living.of(step)
         if (deletion := pending_deletion(found)) is not None:
             step.problem = f"it is being deleted; {deletion}"
@@ -187,9 +189,9 @@ class Verification:
 
 
 def defect(step: Step, found: JsonObject, look_up: LookUp, *, is_other_cluster: bool = False) -> str:
-    """Return the reason the live object `found` is not healthy yet.
+    """Return the reason the live object `found` is not healthy yet, or an empty string if it is healthy.
 
-    Return an empty string if it is healthy or was already unhealthy in the backup.
+    Most checks are skipped if the object was already unhealthy in the backup.
     """
     resource, stored = step.identity.group_resource, step.stored
     if (condition := _CONDITIONS.get(resource)) is not None:

@@ -10,7 +10,7 @@ from backstay.lab.cluster.object_store import ObjectStore
 
 
 def create_children(store: ObjectStore, parent: JsonObject) -> None:
-    """Create the dependents of a new object if they do not already exist."""
+    """Create the dependents of a new object. If a dependent with the same name already exists, it is updated instead."""
     is_namespace = parent["kind"] == "Namespace"
     for child in _children(store, parent):
         store.apply(child, text(parent, "metadata", "name" if is_namespace else "namespace"))

@@ -17,8 +17,8 @@ It reproduces the following behaviour of the real kubelet:
 It differs from the real kubelet as follows:
 
 * Images, probes, multiple containers and node features are not supported.
-* The directory is polled every three seconds, instead of being watched or polled every twenty seconds.
-* The maximum restart backoff is 16 seconds instead of five minutes.
+* The directory is polled every three seconds by default, instead of being watched or polled every twenty seconds.
+* The maximum restart backoff is 16 seconds by default instead of five minutes.
 * Each pod has a single log file instead of a directory in `/var/log/pods`.
 
 `crictl` and the lab's grading code read the container states from `containers.json` in the `behind` directory. The

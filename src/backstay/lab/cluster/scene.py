@@ -37,7 +37,7 @@ class Scene:
         self.settings = settings
         self.host = lab_dir.host / host
         self.behind = lab_dir.behind / host
-        """The directory for the lab's internal files about this host, such as logs, container status and the expected state."""
+        """The directory for the lab's internal files about this host, such as logs and container status."""
         self.error = ""
         """The error from a failed attempt to read etcd's keys and values (see `values`), or an empty string if no
         attempt has failed.
@@ -233,7 +233,9 @@ def _is_recent(at: float, seconds: float = 8.0) -> bool:
 
 
 def _message(line: str) -> str:
-    """Extract the message from an etcd log line, omitting the timestamp and source location."""
+    """Extract the message from an etcd log line in JSON format, omitting the timestamp and source location. Any other
+    line is treated as the message itself.
+    """
     try:
         entry = json.loads(line)
         text = " ".join(str(entry[name]) for name in ("msg", "error") if entry.get(name))

@@ -1,7 +1,7 @@
 """The settings of a running lab, which its processes, shell and grader read from `behind/lab.json`.
 
-The file is written each time the lab starts, before any of its processes run. `tools/gate.py` and `fence.py` read the
-file using only the standard library.
+The file is written each time the lab starts, before any of its processes run. `tools/launcher.py` and `fence.py` read
+the file using only the standard library.
 """
 
 import json

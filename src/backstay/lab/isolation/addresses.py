@@ -58,7 +58,9 @@ def opened(named: Iterable[Address]) -> frozenset[int]:
 
 
 def _flags(words: Iterable[str]) -> Iterator[tuple[str, str]]:
-    """Yield `(name, value)` pairs for command-line flags, with the leading dashes removed."""
+    """Yield `(name, value)` pairs for command-line flags that have a value, with the leading dashes removed. A word
+    that does not belong to a flag has an empty name.
+    """
     waiting = ""
     for word in words:
         if not word.startswith("-"):

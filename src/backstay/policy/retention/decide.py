@@ -115,7 +115,7 @@ def fading_points(decision: Decision) -> tuple[Point, ...]:
 
 
 def short_reasons(reasons: Collection[str], policy: Policy) -> list[str]:
-    """Summarise the main reasons why a backup is retained, in one or two words each. A safeguard that only acts as a
+    """Summarise the main reasons why a backup is retained, in a few words each. A safeguard that only acts as a
     fallback is listed only if nothing else retains the backup.
     """
     words = [word for reason, word in _PROTECTIONS.items() if reason in reasons]

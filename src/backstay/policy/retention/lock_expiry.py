@@ -1,8 +1,8 @@
 """Calculates when the object lock on a repository file expires, based on the file's class and the retention policy.
 
 A lock that is too long wastes storage, and one that is too short does not protect the backup. History files are
-therefore locked for the period in which all backups are retained, and a backup's other files for the duration of the
-longest rule. An expired lock does not cause the file to be deleted.
+therefore locked for the period in which all backups are retained plus a margin, and a backup's other files for the
+policy's longest retention period. An expired lock does not cause the file to be deleted.
 """
 
 from datetime import datetime, timedelta

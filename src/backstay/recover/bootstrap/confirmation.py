@@ -47,7 +47,7 @@ def refuse_unasked(facts: RecoverFacts, cluster_name: str, gone: tuple[str, ...]
     """Raise an error unless the operator and the other hosts have agreed to the recovery.
 
     The possible errors are `ClusterHealthy`, `MembersRunning`, `DirectoryOutdone`, `HostBound` and
-    `MembersUnaccounted`.
+    `MembersUnaccounted`, or `Usage` if `gone` contains an unknown member.
     """
     _refuse_unknown(facts, gone)
     strangers = [member for member in facts.running if member.serves and not _is_in_own_cluster(facts, member)]

@@ -335,7 +335,9 @@ def refuse_in_use(found: HostFacts, host: Host, clock: Clock) -> None:
 
 
 def _refuse_serving(found: HostFacts, host: Host, clock: Clock, choice: SourceChoice) -> None:
-    """Raise `ClusterHealthy` if this host's etcd is serving requests. Used when recovering from the host's own data directory."""
+    """Raise an error, normally `ClusterHealthy`, if this host's etcd is or may be serving requests, unless it is a
+    single member with an active alarm. Used when recovering from the host's own data directory.
+    """
     health = _health(found.etcd, found.data_directory, clock)
     if isinstance(health, Unknown):
         raise errors.ClusterHealthy(

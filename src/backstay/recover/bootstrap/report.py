@@ -24,7 +24,8 @@ from backstay.snapshot.opened import Unpacking
 class RecoverReport:
     """The report on a recovered control plane.
 
-    * `seconds_to_ready`: the time from the start of the recovery until `/readyz` succeeded
+    * `seconds_to_ready`: the time from the start of the recovery until it was ready, which is normally when `/readyz`
+      succeeded
     * `proof`: how the restored data was verified. It is `quarantine` if an isolated etcd verified a copy of the data
       before it was used, and `offline` otherwise
     * `proven_by`: the name and version of that isolated etcd

@@ -54,9 +54,9 @@ def prove(work: Work[RecoverPlan]) -> Result:
 def exchange(work: Work[RecoverPlan]) -> Result:
     """Swap in the restored data directory.
 
-    Raises `MembersRunning` if etcd responds on another host of the old cluster, because that host may have restarted or
-    bootstrapped the cluster in the meantime. Raises `RecoveryOvertaken` if this host's old data has received writes
-    that the plan did not account for.
+    Raises `MembersRunning` if etcd responds on another host of the old cluster that the plan has not given up, because
+    that host may have restarted or bootstrapped the cluster in the meantime. Raises `RecoveryOvertaken` if this host's
+    old data has received writes that the plan did not account for.
     """
     plan = work.plan
     work.progress.begin("querying the other hosts", None)
@@ -160,8 +160,8 @@ def undo(work: Work[RecoverPlan]) -> tuple[str, ...]:
 
 
 def _remove_leftovers(work: Work[RecoverPlan]) -> None:
-    """Remove temporary directories that were used only by the isolated test etcd. Directories that the production etcd
-    used are kept.
+    """Remove the recovery's temporary directories, including the restored data if it was never used. Directories that
+    the production etcd may have used are kept.
     """
     plan = work.plan
     targets = [directory for directory in (plan.data_target, plan.log_target) if directory is not None]

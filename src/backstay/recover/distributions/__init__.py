@@ -1,9 +1,9 @@
 """Recovery for Kubernetes distributions that have their own etcd restore commands.
 
-backstay does not stop any component on these hosts. It writes the file or directory that the distribution's restore
-command expects, and prints the commands from the distribution's documentation. Running a command twice does not harm
-the old data that the first run moved aside. The tests check the generated files, but k0s is the only distribution that
-they run.
+In these procedures, backstay does not stop any component. It writes the file or directory that the distribution's
+restore command expects, and prints the commands from the distribution's documentation. Running a command twice does not
+harm the old data that the first run moved aside. The tests check the generated files, but k0s is the only distribution
+that they run.
 
 * `procedure`: types shared by all distributions
 * `prepare`: detects the distribution and writes the snapshot

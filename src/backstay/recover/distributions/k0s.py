@@ -91,7 +91,8 @@ def plan(reset: Reset) -> RestoreProcedure:
 
     def is_wanted(name: str) -> bool:
         """Check whether a file from the backup should be restored. If the recovery uses this host's own data, a
-        manifest that is missing from the host is assumed to have been deleted intentionally and is not restored.
+        manifest that is missing from the host is assumed to have been deleted intentionally and is not restored, unless
+        the host has no manifests at all.
         """
         if is_reinstalled:
             return True

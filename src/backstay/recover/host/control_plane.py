@@ -93,7 +93,7 @@ def stop_and_hold(work: Work[HostPlan]) -> Result:
 
 
 def start(work: Work[HostPlan], component: Component) -> None:
-    """Start `component` through the kubelet or systemd."""
+    """Start `component` through its supervisor, such as the kubelet or systemd."""
     work.progress.begin(f"starting {component.name}", None)
     work.member(component).start()
 
@@ -154,7 +154,8 @@ def start_controllers(work: Work[HostPlan]) -> Result:
 
 
 def start_all_again(work: Work[HostPlan], left: Collection[str] = ()) -> tuple[str, ...]:
-    """Restart all previously running components in order, without waiting for them, and return their names.
+    """Start the static pods, StatefulSet pods and other previously running components in order, without waiting for
+    them, and return their names.
 
     Duplicate manifests that were moved aside are also moved back, except for those listed in `left`.
     """
@@ -266,8 +267,8 @@ def put_old_data_back(work: Work[HostPlan], *, written_by: str) -> None:
 
 
 def give_to_owner(plan: HostPlan, data_target: Path, log_target: Path | None) -> None:
-    """Change the owner of the new directories to the owner of the old data. `data_target` also gets the old directory's
-    permissions.
+    """Change the owner of the new directories to `plan.owner`, which is normally the owner of the old data.
+    `data_target` also gets the permissions recorded there.
     """
     owner = plan.owner
     with translated(data_target):

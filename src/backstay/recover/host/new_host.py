@@ -305,8 +305,8 @@ def _target(plan: HostPlan, file: HostFile) -> Path:
 
 
 def copy_file(source: Path, target: Path, disk: Disk) -> None:
-    """Copy a file or symlink, preserving its owner and permissions. An existing `target` is replaced, and is not
-    followed if it is a symlink.
+    """Copy a file or symlink, preserving its permissions and, if running as root, its owner. An existing `target` is
+    replaced, and is not followed if it is a symlink.
     """
     make_parents(disk, target)
     with translated(target):

@@ -8,7 +8,7 @@ from backstay.recover.step_context import Result, Work
 
 
 def install_files(work: Work[new_host.InstallingPlan]) -> Result:
-    """Install the lost host's control-plane files on the new host."""
+    """Install the plan's files: the lost host's control-plane files on a new host, or an updated EncryptionConfiguration."""
     plan = work.plan
     assert plan.staging is not None
     new_host.install(plan, plan.files, plan.staging / new_host.FILES, work.journal.path.parent, work.disk)

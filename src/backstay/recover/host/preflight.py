@@ -1,8 +1,9 @@
 """Preflight checks that run before the control plane is stopped and find problems that would prevent it from
 restarting.
 
-A failed check blocks the recovery, as does an unresponsive systemd. `--skip-preflight` overrides both, because a check
-can be wrong and a recovery may be the only option. Other inconclusive checks become warnings in the plan.
+A failed check blocks the recovery, as does an unresponsive systemd. Unless the data is at risk, `--skip-preflight`
+overrides both, because a check can be wrong and a recovery may be the only option. Other inconclusive checks become
+warnings in the plan.
 """
 
 import contextlib

@@ -74,7 +74,11 @@ class Relocation:
         )
 
     def adapt(self, text: str) -> str:
-        """Replace the old host's address and name in `text` with this host's."""
+        """Replace the old host's address and name in `text` with this host's.
+
+        The name is replaced only where it is used as a member or node name, and the flags that match `_TOKEN_FLAG` keep
+        the old address.
+        """
         address = rf"({_TOKEN_FLAG})|(?<![\w.]){re.escape(self.old_address)}(?!\w|\.\d)"
         text = re.sub(address, lambda found: found[1] or self.address, text)
         return re.sub(rf"{_BEFORE_NAME}{re.escape(self.old_name)}(?![\w.-])", lambda found: found[1] + self.name, text)

@@ -149,7 +149,7 @@ class SavedPki:
         return _read_tree(self._change / "after") if self.has_begun else {}
 
     def files_before(self, files: HostFiles) -> HostFiles:
-        """Return a view of `files` as they will be after `uninstall`."""
+        """Return a view of `files` in which the replaced files have their original content, as they will after `uninstall`."""
         return ChangedFiles(files, _read_tree(self._change / "before")) if self.has_begun else files
 
     def finish(self) -> None:
@@ -244,8 +244,8 @@ def present_files(files: HostFiles, saved: Files) -> dict[str, bytes]:
 
 
 def _read_files(files: HostFiles, paths: Iterable[str]) -> dict[str, bytes]:
-    """Read the files at `paths`. A file that has several paths because of symlinks is read only once, so that it is not
-    assigned conflicting content.
+    """Read the files at `paths`, skipping any that are missing or larger than `_LARGEST_FILE`. A file that has several
+    paths because of symlinks is read only once, so that it is not assigned conflicting content.
     """
     found: dict[Path, str] = {}
     for path in sorted(paths):

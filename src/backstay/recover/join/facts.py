@@ -101,7 +101,8 @@ def gather_join(
 ) -> JoinFacts:
     """Inspect the host and query the cluster. `stopped` is the plan that put this host on standby, if any.
 
-    Raises `FounderUnknown`, `JoinRefused`, `MembersDisagree`, a connection error or any error from `gather_host`.
+    Raises `FounderUnknown`, `HostBound`, `JoinRefused`, `MembersDisagree`, `Usage`, a connection error or any error
+    from `gather_host`.
     """
     host_facts = gather_host(
         options.data_dir,

@@ -243,7 +243,9 @@ class Candidate:
 
     @property
     def shared_name(self) -> str:
-        """A name for this source that is the same on every host, or "" for a data directory."""
+        """A name for this source that is the same on every host, or "" if there is no such name, for example for a data
+        directory.
+        """
         return f"{self.kind.value} {self.id}" if self.id and self.files is None and not self.is_before_deletion else ""
 
     @property

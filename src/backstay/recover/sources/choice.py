@@ -112,7 +112,7 @@ class SourceChoice:
     """The number of keys in `newest_backup` that are missing from the selected source. Events and leased keys are not counted."""
     newest_backup: str = ""
     compared: tuple[str, ...] = ()
-    """The IDs of all sources that were considered."""
+    """The IDs of the sources that were considered, except for last-resort sources."""
     continued: tuple[str, ...] = ()
     given_up: tuple[str, ...] = ()
     counted_keys: int | None = None

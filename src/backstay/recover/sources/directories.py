@@ -29,7 +29,8 @@ def find_directories(
     """Yield the member's data directory if it has any data, followed by the data directories next to it, inside it and
     in `elsewhere`.
 
-    Directories used by other etcd instances (`taken`) or on unresponsive mounts (`silent`) are skipped.
+    Directories used by other etcd instances (`taken`), on unresponsive mounts (`silent`) or left by an unfinished
+    restore are skipped.
     """
     if file_status.exists(own.database) or last_write(own) is not None:
         yield of_directory(own)

@@ -31,7 +31,8 @@ from backstay.verdict.source_options import SourceOptions
 _READ_FILES = 16
 _READ_BYTES = 128 << 20
 """The maximum number of bytes of unencrypted backups to read for comparison in each directory. Once the limit is
-reached, an older backup is read only if it has a retention hold or may belong to a different revision history.
+reached, an older backup is normally skipped unless it has a retention hold or may belong to a different revision
+history.
 """
 _OLDER_FILES = 200
 
@@ -63,7 +64,10 @@ def of_file(source: LocalSource, time: datetime | None) -> Candidate:
 
 
 def find_plain_copies(store: BlobStore, location: str, cluster: str, unpacking: Unpacking) -> Iterator[Candidate]:
-    """Yield the plain-file backups in `store` at `location`, skipping those from other clusters. Storage errors are propagated."""
+    """Yield the plain-file backups in `store` at `location`, skipping those from other clusters. Beyond the newest
+    `_OLDER_FILES`, a backup is included only if it has a retention hold or was never compared with a later backup.
+    Storage errors are propagated.
+    """
     folder, mark, parameters = location.partition("?")
     files: list[tuple[Candidate, int]] = []
     holdings = examine(Destination(store), Origin(name=cluster))
@@ -118,8 +122,8 @@ def _of_found_file(file: backup_files.BackupFile, suspected: Collection[str], un
 
 
 def _as_series(files: Sequence[tuple[Candidate, int]]) -> Iterator[Candidate]:
-    """Treat a newer snapshot file as the successor of an older one, so that not all of the older files have to be read.
-    `files` must be sorted newest first.
+    """Treat a newer snapshot file as the successor of an older one that is expensive to read, so that not all of the
+    older files have to be read. `files` must be sorted newest first.
 
     A file is not treated as a successor if it has a lower revision than the older file or is less than half its size.
     """

@@ -29,8 +29,8 @@ from backstay.sources.stored import StoredSource
 
 @dataclass(frozen=True, slots=True)
 class LocalMember:
-    """The local member's files, cluster members and certificate authorities. The local member is first in `members`.
-    Unknown fields are empty.
+    """The local member's files, cluster members and certificate authorities. The local member is first in `members` if
+    etcd's flags specify its peer URLs. Unknown fields are empty.
     """
 
     files: MemberFiles | None = None

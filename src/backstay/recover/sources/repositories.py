@@ -82,7 +82,9 @@ class Backups:
     """The deletions recorded on this host."""
 
     def candidates(self) -> Iterator[Candidate]:
-        """Yield the recovery candidates, starting with the most recent revision history. Storage errors are propagated."""
+        """Yield the recovery candidates, starting with the most recent revision history. Histories from spare machines
+        come last. Storage errors are propagated.
+        """
         catalogue = read_catalogue(self.repository)
         released = released_backups(self.repository, catalogue, rolled_back=self.rolled_back)
         held, proven = set[str](), set[str]()

@@ -14,8 +14,8 @@ from backstay.remote.tunnel import needs_tunnel
 def blocked_connections(
     hosts: Hosts, parts: Mapping[str, PlannedHost], client_urls: Mapping[str, str], data_dir: Path | None
 ) -> list[Obstacle]:
-    """Return the required connections that fail. Every member must reach the others' peer ports, and a joining member
-    must also reach `client_urls`.
+    """Return obstacles for the hosts that cannot make a required connection. If any member joins, every member must
+    reach the others' peer ports, and a joining member must also reach `client_urls`.
     """
     joining = [name for name, part in parts.items() if part.action is Action.JOIN]
     if not joining:

@@ -81,8 +81,8 @@ class HostState:
 def inspect_host(session: Session, request: Request, name: str) -> HostState:
     """Return this host's role and the state and settings of its member. `name` is the host's name in --hosts.
 
-    Raises `ClusterHealthy` if etcd's health cannot be determined, `RecoveryUnfinished` if an earlier recovery is
-    incomplete, or the same errors as `gather_host`.
+    Raises `ClusterHealthy` if etcd's health cannot be determined, `RecoveryUnfinished` if an earlier recovery other
+    than a join is incomplete, or the same errors as `gather_host`.
     """
     here = this_host(session, request)
     discovery, is_joining = here.discover(), isinstance(here.recovery.stopped(), JoinPlan)
@@ -182,8 +182,8 @@ def ask_members(session: Session, request: Request, members: tuple[Member, ...])
 
 
 def list_sources(session: Session, request: Request, member: MemberState, reads_values: bool) -> Inventory:
-    """List this host's possible recovery sources. The local member's data is always listed. Any other source is omitted
-    if a different source on this host already contains its data.
+    """List this host's possible recovery sources. The local member's data is listed whenever it can be read. Any other
+    source is omitted if a different source on this host already contains its data.
 
     The etcd values are hashed only if `reads_values` is true. Hashing is slow, and is needed only when the operator has
     to choose a source.

@@ -138,7 +138,7 @@ def is_entry_of(entry: Member, member: MemberState) -> bool:
 
 def _with_hashes(hosts: Hosts, request: Request, cluster: Mapping[str, HostState]) -> dict[str, HostState]:
     """Return the members of a running cluster, each with its hash at the highest revision that any of them reported. A
-    member that has not reached that revision may have no hash.
+    member that has not reached that revision may have no hash. The result is empty if there is nothing to compare.
     """
     revision = max(state.member.revision for state in cluster.values())
     if len(cluster) < 2 or not revision:

@@ -156,8 +156,8 @@ def read_awaited(session: Session, request: Request) -> SavedControlPlane | None
 
 
 def check_later(session: Session, request: Request) -> tuple[str, tuple[str, ...]]:
-    """Return the name of this host's member and the names of all members. Raises `StartPrevented` if a component might
-    not restart.
+    """Return the name of this host's member and the names of all members. Both are empty if the host does not run etcd.
+    Raises `StartPrevented` if a component might not restart.
     """
     _job(session, request).check()
     here = this_host(session, request)

@@ -221,8 +221,8 @@ class Planner:
     # Join plans and bootstrap plans
 
     def _plan_named(self, places: Sequence[str], wanted: SourceOptions) -> ClusterPlan:
-        """Plan a recovery from a source that the operator specified. If a running cluster already has that data,
-        nothing is restored and the other hosts join that cluster.
+        """Plan a recovery from a source that the operator specified. If the source is a member's own data and a running
+        cluster already has that data, nothing is restored and the other hosts join that cluster.
         """
         state = self._seen.state
         own = state.data_of(state.member_on(places[0]))
@@ -267,7 +267,7 @@ class Planner:
 
     def _plan_bootstrap(self, places: Sequence[str], wanted: SourceOptions, *, is_named: bool) -> ClusterPlan:
         """Plan the creation of a new cluster from the requested recovery source. `places` lists the candidate hosts,
-        and the cluster is created on the first one that has the source.
+        and the cluster is created on the one that `_find_founder` selects.
         """
         founder, (preview, exact, has_own_log, keys, _, _) = self._find_founder_with_keys(places, wanted)
         self.keys = {name: planned for name, planned in keys.items() if planned.text}

@@ -1,4 +1,6 @@
-"""The options sent to each host. Secrets are sent only to a host that must decrypt a backup, and it keeps them in memory."""
+"""The options sent to each host. A request includes private keys and storage credentials only if the host needs them to
+read a backup, and the host keeps them in memory.
+"""
 
 import os
 from collections.abc import Mapping
@@ -49,7 +51,7 @@ class Request:
 
     @property
     def public(self) -> Request:
-        """A copy of this request without the secrets."""
+        """A copy of this request without the private keys and environment variables. The etcd login is kept."""
         return replace(self, identities=(), variables={})
 
 

@@ -249,8 +249,8 @@ class _Connector:
         return session, text(pod, "spec", "nodeName")
 
     def _require_volume(self, name: str) -> None:
-        """Raise `LayoutUnsupported` if the pod's data is on ephemeral storage, because a Job would see only its own
-        empty directory.
+        """Raise `LayoutUnsupported` if the Job needs the pod's data and that data is on ephemeral storage, because a
+        Job would see only its own empty directory.
         """
         if self._needs_volumes and not self._set.claims_of(name) and ends_with_pod(self._set, name):
             raise errors.LayoutUnsupported(

@@ -127,6 +127,8 @@ def _diagnose_in_jobs(
 def with_removal(row: HostDiagnosis, rows: Sequence[HostDiagnosis]) -> HostDiagnosis:
     """Return `row` marked as a removed member if none of the healthy pods lists it. A removed follower may not know
     that it was removed.
+
+    The row is unchanged if the pod is serving requests, could not be examined or has a deeper root cause.
     """
     lists = [other.members for other in rows if other.state == SERVES and other.members]
     is_unlisted = bool(lists) and all(row.member not in listed and len(listed) < len(rows) for listed in lists)

@@ -166,7 +166,8 @@ class StatefulSetDriver(Driver):
 
 
 def login_notices(first_pod: str, image: str) -> list[str]:
-    """Return a warning for a plan that starts `first_pod` with a Bitnami password but without ETCDCTL_USER.
+    """Return a warning for a plan that starts `first_pod` with a Bitnami password but without ETCDCTL_USER, unless the
+    tag of `image` is older than `_OLDEST_IMAGE`.
 
     When a password is set, Bitnami's latest startup script lists the members without authenticating and exits if etcd
     refuses. Setting ETCDCTL_USER fixes this but breaks the older scripts, which pass --user. backstay cannot tell which

@@ -30,7 +30,9 @@ def refuse_interference(volumes: Volumes, plan: ClusterPlan, *, is_paused: bool)
 
 
 def refuse_template_managers(statefulset: StatefulSet, *, is_paused: bool) -> None:
-    """Raise `StartPrevented` if a controller might revert the updateStrategy while the pod template is being edited."""
+    """Raise `StartPrevented` if a controller might revert the updateStrategy while the pod template is being edited,
+    unless the user has confirmed that the controllers are paused (`is_paused`).
+    """
     controllers = list(_controllers(statefulset, scales=False))
     if tool := gitops_tool(statefulset.manifest):
         controllers.append(Obstacle(why=f"{tool} may start a rolling update", remedy=_HOW_TO_PAUSE[tool]))

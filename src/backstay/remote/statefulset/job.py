@@ -123,7 +123,7 @@ def _security_context(pod: JsonObject, etcd: JsonObject, status: JsonObject) -> 
     """Return the security context that runs the Job as etcd's user.
 
     If the user is set only in etcd's image and the kubelet does not report it, the Job runs as root and assigns new
-    files to the previous owner.
+    files to the previous owner. This fallback is not used if `runAsNonRoot` is set.
     """
     context = mapping(etcd, "securityContext")
     effective = mapping(pod, "spec", "securityContext") | context

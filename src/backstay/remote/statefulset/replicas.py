@@ -1,7 +1,7 @@
 """Diagnoses a StatefulSet that has fewer replicas than its etcd cluster has members.
 
-A pod can rejoin only with its own data, so scaling up is recommended only if the missing pods' PVCs still exist. On
-empty volumes, those pods could bootstrap a second cluster.
+A pod can rejoin only with its own data, so a command to scale up is suggested only if the missing pods' PVCs still
+exist. On empty volumes, those pods could bootstrap a second cluster.
 """
 
 from dataclasses import replace

@@ -5,8 +5,8 @@ Batches form a chain. The first batch starts at the revision of the backup that 
 where the previous one ends, and links to it by storing the SHA-256 from the previous batch's name in its `before`
 field.
 
-Batches are not listed in any manifest, so each has its own signed metadata (`Notes`) to authenticate it. `open_batch`
-verifies the metadata, and `require_content` verifies the records.
+A new batch is not listed in any manifest, so each has its own signed metadata (`Notes`) to authenticate it.
+`open_batch` verifies the metadata, and `require_content` verifies the records.
 """
 
 import hashlib

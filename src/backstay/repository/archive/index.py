@@ -113,7 +113,8 @@ class BatchIndex:
 
     def last_second(self, point: Manifest) -> int | None:
         """Return the time of the last archive batch that follows the backup `point`, taken from the batch's file name.
-        Batches after a gap in the archive count too. Return None if no file name refers to that backup.
+        Batches after a gap in the archive count too. Return None if no file name refers to that backup and contains a
+        time.
         """
         seconds = {parts.number: parts.second for parts, _ in self._numbered.get(point.sequence, ()) if parts.second}
         if not seconds:
@@ -236,7 +237,9 @@ def _day(time: datetime) -> str:
 
 
 def batch_chains(store: BlobStore, named_runs: frozenset[str]) -> dict[str, dict[str, int]]:
-    """Return the names and numbers of the archive batches that follow each backup, keyed by backup ID."""
+    """Return the names and numbers of the archive batches that follow each backup, keyed by backup ID. Batches that are
+    named by date are omitted.
+    """
     chains: dict[str, dict[str, int]] = {}
     for blob in batches_in(store.list(object_names.RUNS), named_runs):
         if (batch := object_names.parse_batch(blob.name)) is not None:

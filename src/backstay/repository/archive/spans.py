@@ -121,7 +121,7 @@ def _spans_of(window: Window) -> Iterator[ArchivedSpan]:
 
 
 def _touch(one: ArchivedSpan, later: ArchivedSpan) -> bool:
-    """Check whether two spans are contiguous in both time and revision."""
+    """Check whether two spans are on the same lineage and branch, and are contiguous in both time and revision."""
     is_close = (
         (later.begin - one.end).total_seconds() <= 1 and later.start <= one.last + 1 and one.start <= later.last + 1
     )

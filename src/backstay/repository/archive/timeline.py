@@ -7,8 +7,8 @@ the timeline into the rows of `backstay list`, and `garbage` finds the archive b
 * A second is restorable if a backup was taken during it or the change archive recorded it.
 * Restore points are ordered by their backup's position in the catalogue, then by revision.
 
-The timeline is computed from signed content and object names, not from modification times. Timestamps are only labels:
-if a clock shows the same second twice, that second refers to the later restore point.
+Restore points are computed from signed content and object names, not from modification times. Timestamps are only
+labels: if a clock shows the same second twice, that second refers to the later restore point.
 """
 
 from collections import Counter
@@ -321,7 +321,7 @@ class Timeline:
 
     def archive_end(self) -> ArchiveEnd:
         """Return the time up to which changes are archived. Without a private key, this is determined from the batches'
-        names and hashes.
+        names and hashes, or from the upload times of batches that are named by date.
         """
         ends = ((point, self._end_after(point)) for point in reversed(self.points) if self.has_archive)
         last, end = next(((point, end) for point, end in ends if end is not None), (None, None))
@@ -381,7 +381,8 @@ class Timeline:
 
         `continues` alone cannot prove this, because etcd could have been wiped in between and then have reached a
         higher revision again. The host that took `newer` must therefore also have compared each of its backups with the
-        previous one, going back at least to `older`.
+        previous one, going back at least to `older`. This requirement is waived if the manifest of `newer` has no
+        `comparison` field.
         """
         if not self.continues(older, newer):
             return False

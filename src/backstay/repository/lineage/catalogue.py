@@ -150,7 +150,7 @@ class Catalogue:
 
     @cached_property
     def named_runs(self) -> frozenset[str]:
-        """The names of all data files referenced by a manifest."""
+        """The names of all data files referenced by a manifest, not counting ignored manifests."""
         return frozenset(
             run.name for lineage in self.lineages for manifest in lineage.manifests for run in manifest.runs
         )

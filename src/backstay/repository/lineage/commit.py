@@ -43,11 +43,12 @@ class OvertakenError(Exception):
 
 
 def put_slots(repository: Repository, epoch: EpochKey) -> tuple[SlotReference, ...]:
-    """Create the missing key slots (wrapped copies of the epoch key) and return all slots of the epoch.
+    """Create the missing key slots (wrapped copies of the epoch key) and return the epoch's slots for the trusted
+    recipients.
 
     If a key management service fails, its slot is skipped so that the backup can still succeed. `backup` prints a
-    warning, and a later backup in the same epoch creates the slot. The service's error is raised only if the epoch
-    would have no slots at all.
+    warning, and a later backup in the same epoch creates the slot. The service's error is raised only if no trusted
+    recipient would have a slot.
 
     Keys may be rotated, and the old keys discarded, during a long-running command. The list of trusted recipients is
     therefore read again after the slots are stored, and the process is repeated if it has changed. Any later rotation
@@ -150,7 +151,7 @@ def _is_below_floor(repository: Repository, lineage: str, sequence: int) -> bool
 
 
 def read_following(repository: Repository, lineage: str, since: int) -> tuple[Manifest, ...]:
-    """Return the manifests after sequence number `since`, excluding those from revoked writers.
+    """Return the manifests after sequence number `since`, excluding those that their writer was not authorised to sign.
 
     Raises `OvertakenError` if a manifest was pruned or is unreadable, and `RepositoryNewer` if it requires a newer
     release.

@@ -20,7 +20,8 @@ def lineage_id(seed: bytes, cluster_id: str) -> str:
 
 def is_of_other_cluster(lineage: str, cluster_id: str) -> bool:
     """Check whether a backup chain (lineage) was started by an etcd cluster other than `cluster_id`. This is determined
-    from the chain's ID, which includes a tag derived from the cluster ID of its first backup.
+    from the chain's ID, which includes a tag derived from the cluster ID of its first backup. Returns False if the ID
+    has no such tag or `cluster_id` is empty.
     """
     head = lineage[:8]
     return bool(cluster_id) and lineage[8:12] == _tag(head, "") and lineage[12:] != _tag(head, cluster_id)

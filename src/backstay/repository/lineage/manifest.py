@@ -53,7 +53,8 @@ _KIND, _SIZE = attrgetter("kind"), attrgetter("size")
 
 @dataclass(frozen=True, slots=True)
 class FileFacts:
-    """The size and hashes of the canonical bbolt file that every restore of a backup must produce.
+    """The size and hashes of the canonical bbolt file that a backup must produce when it is restored unmodified, with
+    its revision history.
 
     `pages_sha256` is the SHA-256 of pages 2 onwards followed by pages 0 and 1. `hash` is the HASH reported by
     `snapshot status`.
@@ -125,8 +126,8 @@ class Manifest:
     A manifest records either a backup or a maintenance operation. A backup has a private section and no `change`. A
     maintenance operation has a `change` and no private section.
 
-    If `is_state_only` is set (see `point_states`), the files with the backup's revision history are gone, so it can be
-    restored only to its own revision.
+    If `is_state_only` is set (see `point_states`), the files with the backup's revision history are marked for deletion
+    or no longer exist, so it can be restored only to its own revision.
     """
 
     lineage: str
@@ -171,8 +172,8 @@ class Manifest:
 
     @property
     def comparison(self) -> Comparison | None:
-        """The result of the writer's comparison of this backup with its previous backup. None for backups from earlier
-        releases.
+        """The result of the writer's comparison of this backup with its previous backup. None if the manifest does not
+        record one, as with backups from earlier releases.
         """
         return self.public.comparison
 

@@ -56,7 +56,8 @@ def _read(repository: Repository, cluster: str) -> Catalogue | None:
 
 
 def _only_lineage(repository: Repository, numbers: Mapping[str, Sequence[int]], cluster: str) -> str | None:
-    """Return the ID of the cluster's backup chain (lineage) if it has exactly one, otherwise None.
+    """Return the ID of the cluster's backup chain (lineage) if it has exactly one, otherwise None. If the repository
+    contains only one chain, `cluster` is not checked.
 
     With several chains, the newest backup can be found only by reading the timestamps of all backups.
     """

@@ -276,7 +276,8 @@ def as_stored(point: Manifest, stored: Mapping[str, int], proven: Collection[str
     Anyone with a writer's key can falsely claim that a merged file is equivalent to the original files. A merged file
     is therefore used only if it has been verified or one of the originals is missing.
 
-    If a backup is not marked for deletion and its revision history is incomplete, it is returned without that history.
+    If a backup's revision history was once selected for pruning (`may_lack_history`) and is now incomplete, the backup
+    is returned without that history.
     """
     seen = replace(point, runs=_with_originals(point.runs, point, stored, proven))
     if point.fallback is not None and not _has_state(seen, stored):

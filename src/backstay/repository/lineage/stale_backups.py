@@ -14,7 +14,8 @@ def without_outdated(repository: Repository, points: Sequence[Manifest]) -> list
     """Filter out the backups that may contain outdated data. `points` must be ordered oldest first.
 
     A backup is marked as stale if it may lack acknowledged writes, for example because it came from a member without
-    quorum. Such a backup is kept only if its data is known to be at least as recent as the preceding backup's.
+    quorum. Such a backup is kept only if it is the first of its cluster, or if its data is known to be at least as
+    recent as the data in the last backup that was kept.
     """
     kept: list[Manifest] = []
     best: dict[str, Manifest] = {}

@@ -71,7 +71,7 @@ class KeyProof:
 def prove(
     repository: Repository, catalogue: Catalogue, recipient: TrustedRecipient, identities: Sequence[SlotIdentity]
 ) -> list[EpochProof]:
-    """Try to decrypt every key epoch using the recipient's key slot. Decryption failures are returned, and only storage
+    """Try to decrypt every key epoch using the recipient's key slot. Decryption failures are returned, whereas storage
     errors are raised.
     """
     samples: dict[EpochId, Manifest] = {}

@@ -64,7 +64,9 @@ def is_accepted_loss(repository: Repository, file: Reference) -> bool:
 
 
 def damaged_points(repository: Repository, points: Sequence[Manifest]) -> list[Manifest]:
-    """Return the backups that contain a file that was reported as corrupt and is still corrupt."""
+    """Return the backups that contain a file that was reported as corrupt and is still corrupt. Optional files that
+    have been written off as lost are ignored.
+    """
     reports = repository.damage_reports.read()
 
     @cache

@@ -80,7 +80,9 @@ class KeyHistory:
         return key_needed(self._timeline.repository, locked, f"search for versions of `{name}`")
 
     def _first_own(self, reader: PointReader, number: int) -> int:
-        """Return the oldest revision that is in this backup but not in the previous backup."""
+        """Return the oldest revision to search in this backup. Where possible, revisions that the previous backup
+        covers are skipped.
+        """
         facts = reader.facts
         if reader.manifest.is_state_only:
             return facts.revision

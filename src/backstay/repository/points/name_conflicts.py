@@ -1,9 +1,9 @@
 """Detect two running clusters that back up under the same cluster name.
 
 A restore assigns a new cluster ID, and the old ID is never reused. If an old ID reappears in a later backup, two
-clusters must therefore be running. The exception is an ID that reappears with a lower revision, because an etcd whose
-data was wiped derives its original ID from its flags again. The check requires a private key because the ID is in the
-manifest's encrypted section.
+clusters must therefore be running. The exception is an ID that reappears with evidence of data loss, such as a lower
+revision, because an etcd whose data was wiped derives its original ID from its flags again. The check requires a
+private key because the ID is in the manifest's encrypted section.
 """
 
 import contextlib

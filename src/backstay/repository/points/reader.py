@@ -31,7 +31,7 @@ RESTORED_CLASSES = (*_CHAIN, ObjectClass.HISTORY, ObjectClass.ENTRIES)
 
 
 class PointReader:
-    """A reader for one backup. A merged data file is read only if the files that it replaced no longer exist.
+    """A reader for one backup. A merged data file is read only if one of the files that it replaced no longer exists.
 
     Raises `KeyUnavailable`, `ObjectMissing` or `ObjectDamaged`.
     """

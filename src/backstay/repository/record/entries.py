@@ -69,8 +69,8 @@ class RecordedProblem:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Entry:
-    """One audit log event. `result` is `OK` or a code that describes the outcome. `subject` is the ID of a backup or
-    recovery.
+    """One audit log event. `result` is `OK` or a code that describes the outcome. `subject` is usually the ID of a
+    backup or recovery.
 
     `repository` is a name from backstay.toml, or empty if the entry refers to the repository in which it is stored.
     Each attribute is a stored field. To add a field, add an attribute with a default; format 1 will not store it.

@@ -38,7 +38,7 @@ _KEPT_FOR = timedelta(days=30)
 @dataclass(frozen=True, slots=True)
 class LeaseState:
     """The state of the newest lease on the repository's maintenance lock. `number` is 0 if the repository has never had
-    a lease, and `seen` is the time of the last renewal.
+    a lease, and `seen` is the time at which the lease was last acquired, renewed or ended.
 
     `ended` records how the lease was ended: either "released" or "broken". It is empty if the lease was not ended
     explicitly.
@@ -66,7 +66,8 @@ class MaintenanceLease:
         self._renewed = clock.now()
 
     def now(self) -> datetime:
-        """Return the current time according to this host or the storage backend, whichever is earlier.
+        """Return the current time according to this host, or according to the storage backend if the host's clock is
+        more than `TTL` ahead.
 
         Object timestamps come from the storage backend, so a host clock that is ahead would make objects appear older
         than they are.

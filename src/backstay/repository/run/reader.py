@@ -1,8 +1,8 @@
 """Read a data file, starting with the footer and then the frames. Each frame is authenticated before its records are
 returned.
 
-A full read also verifies the SHA-256 in the file name, whereas a partial read relies on frame authentication and on
-`authenticate`. Only one window of encrypted bytes and one frame are held in memory.
+A full read normally also verifies the SHA-256 in the file name, whereas a partial read relies on frame authentication
+and on `authenticate`. Only one window of encrypted bytes and one frame are held in memory.
 """
 
 import hashlib

@@ -142,7 +142,7 @@ def with_maintainers(
 
 
 def hosts_with_backups(repository: Repository, catalogue: Catalogue) -> list[str]:
-    """Return the labels (normally host names) of the trusted writers that have taken a backup."""
+    """Return the labels (normally host names) of the trusted writers that have a retained backup."""
     keys = {point.writer for point in catalogue.points}
     return [writer.label for writer in repository.trust.writers if writer.revoked is None and writer.key in keys]
 

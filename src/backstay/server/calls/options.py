@@ -13,7 +13,7 @@ _MESSAGE_OVERHEAD = 512 << 10
 @dataclass(frozen=True, slots=True)
 class InboxLimits:
     """Limits on the calls and bytes queued for the handler or the journal. Once a limit is reached, the server rejects
-    new calls and stops reading from streams.
+    new unary calls and stops reading from streams.
     """
 
     calls: int = 20_000

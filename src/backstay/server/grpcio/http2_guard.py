@@ -9,8 +9,9 @@
     83 86 44 8c 60 ...      :method POST, :scheme http, :path in twelve Huffman-coded bytes, ...
 
 Only literals are checked, because every value in the dynamic table was first sent as a literal. A literal whose name
-refers to the dynamic table might be `:path`, so its value is checked too. All other protocol errors are left to grpcio.
-For debugging, the guard can also report `:authority`, the server name that the client uses.
+refers to the dynamic table might be `:path`, so its value is checked too. Header blocks that are too large or cannot be
+decoded are also rejected, but all other protocol errors are left to grpcio. For debugging, the guard can also report
+`:authority`, the server name that the client uses.
 """
 
 from collections.abc import Callable

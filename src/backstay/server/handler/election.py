@@ -1,7 +1,7 @@
 """The Election service (v3election). Each candidate has a key in a queue. The oldest key belongs to the leader and
 holds the value that the leader has proclaimed.
 
-As in etcd, rejected requests return the status code Unknown.
+As in etcd, rejected unary requests return the status code Unknown.
 """
 
 from collections.abc import Mapping

@@ -1,4 +1,5 @@
-"""The KV service. Range and Put arrive as pre-decoded tuples, whereas DeleteRange, Txn and Compact arrive as protobuf.
+"""The KV service. Put and most Range requests arrive as pre-decoded tuples, whereas DeleteRange, Txn and Compact arrive
+as protobuf.
 
 Simple puts, single-key reads and Kubernetes update transactions use fast paths in the engine, which produce the same
 results as `Engine.execute`.

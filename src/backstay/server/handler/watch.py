@@ -176,7 +176,7 @@ class Watching:
     # --- sending events ---
 
     def hand_out(self) -> None:
-        """Send all pending watch events."""
+        """Send pending watch events, and schedule another call if the watch hub has more."""
         self._send_all(self._hub.collect())
         self._report_refused()
         if self._hub.has_more and not self._is_going_on:

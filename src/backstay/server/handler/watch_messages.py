@@ -21,7 +21,7 @@ _FRAGMENT = b"\x38\x01"
 
 
 class WatchMessages:
-    """A WatchResponse encoder that caches encoded headers and events for the duration of one `Watching.hand_out` call."""
+    """A short-lived WatchResponse encoder that caches encoded headers and events."""
 
     def __init__(self, context: HandlerContext) -> None:
         self._context = context
@@ -96,8 +96,8 @@ class WatchMessages:
 
 
 class _Fragments:
-    """A builder that packs events into messages smaller than `limit` bytes. Each item of `messages` is a list of byte
-    strings that begins with `start`.
+    """A builder that packs events into messages smaller than `limit` bytes, unless a single event is too large to fit.
+    Each item of `messages` is a list of byte strings that begins with `start`.
     """
 
     def __init__(self, start: bytes, limit: int) -> None:

@@ -221,7 +221,9 @@ class HttpConnection(asyncio.Protocol):
         self._next()
 
     def _refuse(self, problem: h11.RemoteProtocolError) -> None:
-        """Close the connection after a protocol violation, sending an error response first if that is still possible."""
+        """Close the connection after a protocol violation, sending an error response first unless a request is being
+        handled or a response has already begun.
+        """
         if self._h11.our_state in (h11.IDLE, h11.SEND_RESPONSE) and self._current is None:
             status = HTTPStatus(problem.error_status_hint)
             body = f"{status.value} {status.phrase}".encode()

@@ -1,4 +1,4 @@
-"""Route HTTP requests to the gateway, health, version or metrics handler. The response bodies match etcd's."""
+"""Route HTTP requests to the gateway, health, version or metrics handler. Most response bodies match etcd's."""
 
 import asyncio
 import json

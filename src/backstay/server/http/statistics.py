@@ -16,7 +16,7 @@ class Statistics(Protocol):
     """
 
     def numbers(self) -> Mapping[str, float]:
-        """Return the unlabelled counters and gauges, keyed by metric name, such as `etcd_mvcc_put_total`."""
+        """Return the unlabelled counters and gauges, keyed by metric name, such as `etcd_mvcc_db_total_size_in_bytes`."""
         ...
 
     def durations(self) -> Mapping[str, Durations]:

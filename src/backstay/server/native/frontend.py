@@ -1,5 +1,5 @@
 """The native frontend, which starts the Rust transport with the configured settings and sockets, and stops it once all
-clients have received a response.
+clients have received a response or the grace period has expired.
 """
 
 import asyncio
@@ -32,7 +32,9 @@ lazy from backstay.server.listeners.mtls_certificates import ListenerCertificate
 lazy from backstay.server.native.tls import wire_tls
 
 OWN_FILES = 64
-"""The number of file descriptors reserved for the WAL, checkpoints and HTTP/1.1 clients. Each HTTP/1.1 client needs three."""
+"""The number of file descriptors reserved for the WAL, checkpoints and HTTP/1.1 clients, capped at a quarter of the
+process's limit. Each HTTP/1.1 client needs three.
+"""
 
 MOST_STREAMS = 100_000
 """The maximum number of concurrent streams per connection, unless `--max-concurrent-streams` is lower."""

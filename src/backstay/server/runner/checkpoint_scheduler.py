@@ -4,8 +4,8 @@ A checkpoint writes the records that exist only in the WAL to the database file 
 
 * A checkpoint is due after `snapshot_count` entries, but is postponed so that checkpoints take no more than 5% of the
   time. It is also due when the records that are not yet in the database file use too much memory.
-* New records are normally added to the existing file. A child process rewrites the file if a quarter of it is unused,
-  if the space is needed to stay within the quota, or if a client requests defragmentation.
+* New records are normally added to the existing file. A child process rewrites the file if too much of it is unused, if
+  the space is needed to stay within the quota, or if a client requests defragmentation.
 * `start` plans the checkpoint on the event loop thread. Another thread then writes the file and truncates the WAL.
 * `finish` switches the server to the new file, again on the event loop thread.
 
@@ -29,7 +29,9 @@ from backstay.store.encryption import Sealing
 _LOG_BYTES = 32 << 20
 """The total size of records not yet written to the database file at which a checkpoint is due, regardless of their number."""
 _UNUSED_SHARE, _UNUSED_BYTES = 4, 4 << 20
-"""The thresholds for rewriting the database file: more than a quarter of the file and more than 4 MiB must be unused."""
+"""The thresholds for rewriting the database file to reclaim space: more than a quarter of the file and more than 4 MiB
+must be unused, or less if the database is close to its quota.
+"""
 _QUOTA_SHARE = 10
 _LEAST_LOG_BYTES = 1 << 20
 _SHARE_OF_TIME = 20

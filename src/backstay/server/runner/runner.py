@@ -6,7 +6,8 @@ background work.
          '---- submit(entries) ---- journal of the transport
 
 The transport submits its entries to the runner, which writes them to the WAL and counts them for quota enforcement and
-checkpoint scheduling. Everything runs on the event loop thread except checkpoints, snapshots and hashes.
+checkpoint scheduling. The runner is not thread-safe, but slow work such as checkpoints, snapshots and hashes runs on
+background threads.
 """
 
 import logging
@@ -55,7 +56,7 @@ NO_IDENTITY = (MemberId(0), ClusterId(0))
 _WORKERS = 2
 _WAITING_WORK = 1_000
 """The maximum number of queued background tasks, such as logins and hashes. At about 50 ms each, the last task in a
-full queue waits almost 30 seconds.
+full queue waits about 25 seconds.
 """
 _READ_BYTES = 1 << 20
 _MOST_APPENDED = 100_000
@@ -255,7 +256,9 @@ class StoreRunner:
         self.handler.context.post(self._start_checkpoint)
 
     def change_keys(self, sealing: Sealing) -> None:
-        """Re-encrypt all values with `sealing` while continuing to serve clients. See `KeyChange.begin`."""
+        """Re-encrypt all values with `sealing` while continuing to serve clients (see `KeyChange.begin`). A read-only
+        server only switches to the new keys.
+        """
         if self._key_change is None:
             self.engine.state.sealing = sealing
         else:

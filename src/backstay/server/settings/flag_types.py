@@ -23,7 +23,7 @@ class FlagType(Enum):
 
 
 class Group(Enum):
-    """The section headings of etcd's help output, in the same order."""
+    """The section headings of etcd's help output, in the same order, followed by a section for flags from earlier releases."""
 
     MEMBER = "Member"
     CLUSTERING = "Clustering"

@@ -22,8 +22,8 @@ ReadFile = Callable[[str], bytes]
 def gather(
     flags: Mapping[str, str], environment: Mapping[str, str], read_file: ReadFile
 ) -> tuple[dict[str, Given], list[Notice]]:
-    """Return the raw settings, keyed by flag name without the leading dashes, and the messages to log. Raises
-    `SettingInvalid` or any error raised by `read_file`.
+    """Return the raw settings, keyed by flag name without the leading dashes, and the messages to log. May raise
+    `SettingInvalid`, `SettingUnsupported` or any error raised by `read_file`.
     """
     path = flags.get(CONFIG_FILE) or environment.get(variable_of(CONFIG_FILE), "")
     if path:

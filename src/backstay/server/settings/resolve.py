@@ -1,8 +1,8 @@
 """Validate raw settings and convert them to `ServerSettings`.
 
-Where etcd only warns about a setting, the result includes a notice with the same text. There are two differences from
-etcd: `--advertise-client-urls` defaults to the listen URLs, whereas etcd requires both settings, and port 0 selects any
-free port.
+Where etcd only warns about a setting, the result includes a notice with the same text. `--advertise-client-urls`
+defaults to the listen URLs, whereas etcd requires both settings. Another difference from etcd is that port 0 selects
+any free port.
 """
 
 from collections.abc import Mapping
@@ -103,7 +103,9 @@ def resolve(given: Mapping[str, Given]) -> Resolved:
 
 
 def _check_support(flag: Flag, texts: Texts, notices: list[Notice]) -> None:
-    """Validate a flag's value. Raise an error if the value is unsupported, and add a notice if the flag has no effect."""
+    """Validate a flag's value. Raise an error if the value is unsupported, and add a notice if a non-default value has
+    no effect.
+    """
     name, text = flag.name, texts.text(flag.name)
     if flag.choices and text not in flag.choices:
         allowed = ", ".join(choice or "an empty value" for choice in flag.choices)

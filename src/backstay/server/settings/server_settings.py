@@ -90,7 +90,7 @@ class ServerSettings:
     """Dedicated URLs for HTTP. If any are set, `listen_client_urls` serves only gRPC."""
     listen_metrics_urls: tuple[Url, ...] = ()
     advertise_client_urls: tuple[str, ...] = (DEFAULT_CLIENT_URL.text,)
-    """The client URLs returned by MemberList, exactly as configured."""
+    """The client URLs to advertise in MemberList responses."""
     peer_urls: tuple[str, ...] = (DEFAULT_PEER_URL.text,)
     """The peer URLs, which are stored when the data directory is created. The member and cluster IDs are derived from
     them and `cluster_token`.

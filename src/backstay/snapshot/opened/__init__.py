@@ -1,7 +1,7 @@
 """Open etcd data on disk for reading: a snapshot file (optionally compressed or encrypted), a bare `db` file, or a data
 directory with its WAL.
 
-All commands that read etcd's files use this package.
+Most commands that read etcd's files use this package.
 
 * `open` contains the entry points, and `store` defines `OpenedStore`.
 * `file_type` detects a file's type, and `unpack` decrypts and decompresses it.

@@ -17,8 +17,8 @@ from backstay import errors
 
 PIECE_BYTES = 1 << 20
 MOST_MEMORY_BYTES = 256 << 20
-"""The memory limit for decompression. The highest xz and zstd levels need half of this, so only files with an unusually
-large window exceed it.
+"""The memory limit for xz decompression. The highest compression level needs less than half of this, so only files with
+an unusually large window exceed it.
 """
 
 DAMAGE = (

@@ -1,6 +1,6 @@
 """Open a data directory as etcd would, by reading the database and replaying the newer WAL entries.
 
-If etcd was killed, at least the last 100 ms of writes are missing from its database but present in the WAL (see
+If etcd was killed, the last 100 ms or so of writes may be missing from its database but present in the WAL (see
 etcd-files, section 12). The entries after the database's `consistent_index` are therefore applied in memory. In a
 single-member cluster, all entries are committed. In a larger cluster, only entries up to the WAL's commit index are
 applied. Later entries may still be acknowledged writes, because a follower learns of a commit after the client does.

@@ -5,8 +5,8 @@
     age-encryption.org/v1               encrypted
     anything else                       `described` recognises files that users often specify by mistake
 
-The file name is used only when the content is inconclusive: for OpenPGP files, etcd-backup-restore incremental backups
-and incomplete files.
+The file name is used only for types that the content does not reliably identify: OpenPGP and LZW files,
+etcd-backup-restore incremental backups and incomplete files.
 """
 
 import re

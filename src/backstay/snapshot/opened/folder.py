@@ -29,7 +29,7 @@ lazy from backstay.snapshot.opened import compression, zip_tar
 
 _MOST_NAMED = 3
 _MOST_UNPACKED_BYTES = 256 << 20
-"""The maximum number of bytes to decompress when searching an archive for a snapshot."""
+"""The number of decompressed bytes after which the search for a snapshot in a compressed tar archive is abandoned."""
 
 
 class Glance(NamedTuple):

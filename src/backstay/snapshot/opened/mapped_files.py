@@ -88,8 +88,8 @@ class MappedFile:
 
     @property
     def state(self) -> tuple[int, ...]:
-        """A fingerprint of the file's identity, size and timestamps when it was opened. A later modification produces a
-        different fingerprint.
+        """A fingerprint of the file's identity, size and timestamps when it was opened or last found to be unchanged. A
+        later modification produces a different fingerprint.
         """
         status = self._before
         return status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns

@@ -33,8 +33,8 @@ _MOST_NAMED = 5
 
 
 class OpenedStore(Closing):
-    """An open snapshot or data directory, for use as a context manager. All returned data is copied and remains valid
-    after it is closed.
+    """An open snapshot or data directory, for use as a context manager. The keys, values and records that it returns
+    are copies and remain valid after it is closed.
     """
 
     def __init__(
@@ -49,7 +49,9 @@ class OpenedStore(Closing):
     ) -> None:
         self.path = path
         self.place = place or path
-        """A path that reopens the same content while this object is open, even if `path` is compressed or has been replaced."""
+        """A path that reopens the same content while this object is open, even if the file at `path` is compressed or
+        has been replaced. For a data directory, this is `path` itself.
+        """
         self.database = database
         """The on-disk database, excluding newer WAL entries. If the data directory has no database, this is an empty
         in-memory database.
@@ -163,8 +165,8 @@ class OpenedStore(Closing):
     def pages(self, start: Revision = _FROM_THE_START) -> Iterator[RecordPage]:
         """Yield all records in revision order, grouped into pages for `hashkv`. Pages built from the WAL come last.
 
-        Pages that contain only records older than `start` are skipped, but the first page may still include some older
-        records.
+        Database pages that contain only records older than `start` are skipped, but the first page and the pages from
+        the WAL may still include older records.
         """
         yield from self._base_pages(mvcc.encode_revision(mvcc.RevisionKey(start, 0)) if start else b"")
         yield from self.tail_pages()

@@ -64,7 +64,7 @@ def unpacked(source: BinaryIO, path: Path, unpacking: Unpacking) -> Iterator[Bin
     """Yield the fully unpacked content of `source`, which was opened from `path`, or `source` itself if it is not
     compressed or encrypted.
 
-    May raise `DecryptionFailed`, `GpgMissing`, `BackupUnpackable` or `TargetFull`.
+    May raise `DecryptionFailed`, `GpgMissing`, `BackupUnpackable`, `NoSnapshot`, `FormatInvalid` or `TargetFull`.
     """
     with ExitStack() as files:
         current, name, room = source, path.name, _Room(unpacking, path)

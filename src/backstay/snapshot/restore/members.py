@@ -1,6 +1,6 @@
 """Parse and validate `--initial-cluster` for a restore as etcd does, and compute the member and cluster IDs.
 
-The error messages match etcd's so that scripts and operators recognise them. Unlike etcd, this module does not resolve
+Most error messages match etcd's so that scripts and operators recognise them. Unlike etcd, this module does not resolve
 host names, so URLs are compared as strings.
 """
 

@@ -1,6 +1,7 @@
 """Determine the directories that a restore creates: one for a single member, or one per member under a common parent.
 
-This module only validates names and does not access the disk. Its error messages match etcd's.
+This module only validates names and URLs, and does not access the disk. Where etcd reports the same error, the message
+matches etcd's.
 """
 
 from pathlib import Path

@@ -23,7 +23,7 @@ class Write(NamedTuple):
     """A WAL entry that may have created a revision.
 
     * `changes`: the changes to keys. Empty if the entry does not list its keys, as with a lease revocation.
-    * `expected`: for each key that the transaction compares, the mod revision that it requires.
+    * `expected`: the exact mod revisions that the transaction's comparisons require, by key.
     * `is_sure`: whether the entry is certain to have created a revision if its comparisons succeeded.
     """
 

@@ -176,7 +176,7 @@ def holds(ranges: Sequence[tuple[int, int]], main: int) -> bool:
 
 def _main(bound: bytes | None) -> int:
     """Convert one end of a range of database keys to a revision number. Return 0 if the range is open at that end. If
-    the bound lies immediately after a record, return the next revision.
+    the bound lies immediately after a record with sub-revision 0, return the next revision.
     """
     if bound is None or len(bound) < mvcc.KEY_SIZE:
         return 0
@@ -201,7 +201,7 @@ class _Gaps:
         self._main, self._sub = main, sub
 
     def reach(self, main: int) -> None:
-        """Record a gap between the last record and `main`, a revision that is known to have existed."""
+        """Record a gap for the revisions after the last record and before `main`, which are known to have existed."""
         if main > self._main + 1:
             self._gaps.append((self._main + 1, main - 1))
 

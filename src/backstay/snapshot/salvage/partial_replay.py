@@ -1,7 +1,7 @@
 """Apply the writes in the WAL as etcd would, even if records that they depend on have been lost from the database.
 
-If the WAL still contains entry 1, all entries are applied to an empty database, which reproduces the entire history.
-Otherwise, the entries missing from the database are applied on top of the recovered records.
+If the WAL still contains the entire history, all entries are applied to an empty database, which reproduces that
+history. Otherwise, the entries missing from the database are applied on top of the recovered records.
 
 Kubernetes writes are conditional, as in "if KEY is still at revision 4711, then ...". If the record for revision 4711
 has been lost, the write would now fail even though it was acknowledged. A comparison is therefore treated as true if it

@@ -45,7 +45,7 @@ class Salvage:
     recovered: tuple[Item, ...] = ()
     """The lost records that were recovered from the WAL."""
     explained: frozenset[int] = frozenset()
-    """The lost revisions whose writes were found in the WAL. They are not reported as missing."""
+    """The lost revisions whose writes were found in the WAL. They are used to avoid reporting compacted records as missing."""
     incomplete: frozenset[int] = frozenset()
     """The revisions for which the WAL supplied only some of the records."""
     replayed: Replayed | None = None
@@ -53,7 +53,7 @@ class Salvage:
 
     @property
     def revision(self) -> Revision:
-        """The highest revision known to have existed."""
+        """The highest revision that was recovered, compacted or reported as missing."""
         missing = max((max(gap.first, gap.last) for gap in self.tally.missing), default=0)
         return Revision(max(self.tally.last, self.compact_revision, missing, 1))
 
@@ -64,7 +64,7 @@ class Salvage:
 
     @property
     def missing(self) -> tuple[Missing, ...]:
-        """The records that are known to have been lost."""
+        """The records that are known or suspected to have been lost."""
         return tuple(self.tally.missing)
 
     @property

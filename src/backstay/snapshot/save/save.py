@@ -50,8 +50,8 @@ _QUICKLY_HASHED_BYTES = 128 << 20
 advantage that it also covers the latest writes.
 
 A member blocks writes while computing HashKV, for about half a second per GiB. Backups of larger databases therefore
-rely on `stored_hash_check`. They never request a new hash from the member that sent the snapshot, because that hash
-would cover the same pages as the SHA-256 that was just received.
+rely on `stored_hash_check`. They do not ask the member that sent the snapshot to hash the snapshot's revision, because
+that hash would cover the same pages as the SHA-256 that was just received.
 """
 
 
@@ -69,8 +69,8 @@ class SnapshotSource:
     has_quorum: bool = True
     """Whether `revision` was obtained with a linearizable read."""
     is_alone: bool = True
-    """Whether this is the only member of the cluster. Otherwise, a proxy or load balancer may route each call to a
-    different member.
+    """Whether this is known to be the only member of the cluster. Otherwise, a proxy or load balancer may route each
+    call to a different member.
     """
 
 
@@ -108,7 +108,7 @@ class SaveReport:
 
     @property
     def is_current(self) -> bool:
-        """Whether the snapshot contains every write that the cluster had acknowledged when the transfer started."""
+        """Whether the snapshot is known to contain every write that the cluster had acknowledged when the transfer started."""
         return all(finding.code != SNAPSHOT_STALE.code for finding in self.findings)
 
 
@@ -127,7 +127,7 @@ def save(
 
     The optional callback `beside` lets a backup start reading the snapshot early. It is called with the temporary path
     once the file is complete, but before the file is verified. If this callback is given, the report includes the
-    `classification` of the records.
+    `classification` of the records where possible.
 
     May raise `TargetExists`, `TargetUnwritable`, `TargetFull`, `InputOutput`, `StreamBroken`, `SnapshotInvalid`,
     `MembersDisagree` or any error from the stream. An error does not leave a file behind.

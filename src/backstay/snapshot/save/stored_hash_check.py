@@ -1,7 +1,8 @@
 """Compare members during the backup of a large database without pausing their writes.
 
-Members store a hash at each compaction, and reading these hashes is cheap. A member has to compute a fresh hash only if
-it has gone a day without being compared through stored hashes. This happens if:
+Members store a hash at each compaction, and reading these hashes is cheap. Unless a difference has been found, members
+have to compute a fresh hash only if one of them has gone almost a day without being compared through stored hashes.
+This happens if:
 
 * its etcd release is too old
 * compaction is not running

@@ -1,8 +1,8 @@
 """Disk operations for the embedded server. These extend `backstay.durable` with a few operations that modify a
 directory in place.
 
-Only the server's own files are replaced or deleted. All of these operations go through `StoreDisk` so that tests can
-simulate a power failure at every step.
+Only the server's own files are replaced or deleted. Except for the removal of temporary files, these operations go
+through `StoreDisk` so that tests can simulate a power failure at every step.
 """
 
 import os

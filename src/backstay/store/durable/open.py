@@ -7,7 +7,7 @@ backstay or by a single-member etcd.
     4  repair version gaps left by earlier releases (see `version_gaps`)
     5  truncate any incomplete record at the end of the WAL and start the journal there
 
-An incomplete final record was never acknowledged, so it is removed and reported. Before modifying anything,
+An incomplete final record was never acknowledged, so it is removed and reported. Before modifying any existing file,
 `open_store` rejects any other corruption, a database that is newer than its WAL, and a directory from a multi-member
 cluster. In a single-member cluster, all complete entries are committed, even if the commit index in the WAL is lower
 (see etcd-files section 12).
@@ -96,7 +96,9 @@ class DurableStore:
         self.findings = findings
         """The problems that were detected or repaired when the data directory was opened."""
         self.has_foreign_entries = has_foreign_entries
-        """Whether etcd itself has written to the WAL since the last checkpoint."""
+        """Whether the WAL contained entries that etcd itself had written since the last checkpoint when the data
+        directory was opened.
+        """
         self.disk = disk
         self.locks = locks
         self.checkpointing = threading.Lock()

@@ -26,8 +26,8 @@ from backstay.text.values import NO_COMPACTION, Revision
 
 
 def last_version_gap(database: Database) -> int:
-    """Return the revision of the last version gap in the database, or 0 if there is none (see
-    `KeyspaceTotals.last_version_gap`). Raises `FormatError` if the database is corrupt.
+    """Return the revision of the last version gap in the database (see `KeyspaceTotals.last_version_gap`), or 0 if
+    there is none or the database has never been compacted. Raises `FormatError` if the database is corrupt.
     """
     compacted = stored_compact_revision(database)
     if compacted == NO_COMPACTION:

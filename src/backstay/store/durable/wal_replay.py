@@ -66,7 +66,8 @@ def read_segments(directory: Path, from_index: int, *, newest: Callable[[Path], 
 
     Another process may truncate the last segment at any time, so the caller supplies the function that opens it
     (`newest`). Use the function `map_written` for a WAL written by backstay's own server, and the function `copied` for
-    any other server's WAL. Raises `SourceChanged` if an older segment is truncated while it is being read.
+    any other server's WAL. Raises `SourceChanged` if the native extension detects that an older segment was truncated
+    while it was being read.
     """
     names = sorted(path.name for path in directory.iterdir() if wal.parse_segment_name(path.name) is not None)
     segments: list[Segment] = []
@@ -121,7 +122,7 @@ def _next_data(descriptor: int, start: int, size: int) -> int:
 def map_written(path: Path) -> Buffer:
     """Memory-map a WAL segment, excluding the preallocated zeros at its end.
 
-    This does not cut off durable records, because every group of records ends with a Raft state record, in which any
+    This does not cut off durable entries, because every group of entries ends with a Raft state record, in which any
     trailing zeros are padding.
     """
     with path.open("rb") as file:

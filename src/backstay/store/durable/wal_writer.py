@@ -60,8 +60,8 @@ class LogStart:
 
 
 class LogWriter(Protocol):
-    """Writes groups of WAL entries on a dedicated thread. After a failure, the writer stops permanently and every call
-    except `close` raises the error.
+    """Writes groups of WAL entries on a dedicated thread. After a failure, the writer stops permanently and every
+    further attempt to write raises the error.
     """
 
     @property

@@ -454,7 +454,9 @@ class Engine:
 
 
 def completed(body: Message, state: StoreState, random: Random, passwords: PasswordHashes | None) -> Message:
-    """Return `body` with a generated lease ID if none was given, and with any plaintext password replaced by its hash."""
+    """Return `body` with a generated lease ID if none was given. If the request needs a password hash, `passwords` is
+    used to replace the plaintext password with its hash.
+    """
     if isinstance(body, requests.LeaseGrant) and not body.id:
         lease = 0
         while not lease or lease in state.leases.granted:

@@ -37,8 +37,8 @@ class WatchSpec(NamedTuple):
 class WatchEvent(NamedTuple):
     """A change to a single key. For a deletion, `item` contains only the key and the revision.
 
-    `previous` is None if the watcher did not request the previous value, or if that value has been compacted or cannot
-    be decrypted.
+    `previous` is None if the key is new, if the watcher did not request the previous value, or if that value has been
+    compacted or cannot be decrypted.
     """
 
     is_deletion: bool

@@ -32,7 +32,7 @@ from backstay.text.values import Revision
 
 REVISIONS_PER_BATCH = 1_000
 MANY_EVENTS = 1_000
-"""Batches with more events than this are built lazily as `UnreadEvents`."""
+"""Batches with more events than this are usually built lazily as `UnreadEvents`."""
 CATCHING_UP_AT_ONCE = 16
 """The maximum number of lagging watchers that receive historical events per `collect` call."""
 EMPTY_RANGE = "mvcc: watcher range is empty"
@@ -458,7 +458,9 @@ def _as_stored(item: KeyValue) -> KeyValue:
 
 
 MAX_SCANNED = 5_000
-"""The maximum number of keys or records to scan per call, which takes a few milliseconds."""
+"""The number of keys or records to scan per call, which takes a few milliseconds. A scan exceeds this limit if
+necessary to finish a revision.
+"""
 
 
 class Missed(NamedTuple):

@@ -8,7 +8,9 @@ from backstay.store.watch.events import WatchSpec
 
 @dataclass(slots=True, eq=False)
 class Watcher:
-    """The state of a single watcher. `next_revision` is the first revision whose events it has not received yet."""
+    """The state of a single watcher. Until the watcher is synced, `next_revision` is the first revision whose events it
+    has not received yet.
+    """
 
     stream: WatchStream
     watch_id: int

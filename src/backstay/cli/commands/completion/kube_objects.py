@@ -16,7 +16,7 @@ lazy from backstay.resolve.sources import Sources
 lazy from backstay.telemetry import SilentReporter
 
 _MOST = 500
-"""The maximum number of completions to offer."""
+"""The maximum number of object names to offer for a resource type."""
 _CONNECTION = (
     "endpoints",
     "cacert",

@@ -25,7 +25,7 @@ _SECRET_FLAGS = frozenset(("user", "password", "auth_jwt_token"))
 
 
 def given_options() -> Options:
-    """Return the options of the current command, excluding secrets."""
+    """Return the options of the current command that other commands also need, excluding secrets."""
     ctx = click.get_current_context()
     given = {
         parameter.name or "": tuple(_words(parameter, ctx.meta[TYPED].get(parameter.name or "")))

@@ -53,10 +53,10 @@ lazy from backstay.etcd.messages.watch import WatchCompacted
 lazy from backstay.jobs.backup.recent_changes import ALLOWED_BY_OPTION, save_before_compaction
 
 BAD_CONNECTION, INVALID_INPUT, BAD_FEATURE, INTERRUPTED, BAD_ARGUMENTS = 2, 3, 4, 5, 128
-"""etcdctl's exit statuses other than 0 and 1."""
+"""The etcdctl exit statuses that backstay uses, other than 0 and 1."""
 
 CHANGE_FORMS = (EtcdFormat.SIMPLE, EtcdFormat.JSON, EtcdFormat.FIELDS, EtcdFormat.PROTOBUF, EtcdFormat.YAML)
-"""The output formats supported by commands that make changes, which is every format except `table`."""
+"""The output formats that commands that make changes support by default, which is every format except `table`."""
 
 ALLOW_UNSAVED_HELP = "Compact even if the latest changes cannot be saved to any repository in backstay.toml."
 

@@ -242,7 +242,9 @@ def put_request_of(
     ignore_lease: bool,
     **_others: Any,
 ) -> rpc.PutRequest:
-    """Build the request for `put`. If `words` contains only the key, the value is read with `read_input`."""
+    """Build the request for `put`. If `words` contains only the key and `ignore_value` is not set, the value is read
+    with `read_input`.
+    """
     if not words:
         bad_arguments("put command needs 1 argument and input from stdin or 2 arguments")
     if ignore_value and len(words) > 1:

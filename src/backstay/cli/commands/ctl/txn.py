@@ -48,7 +48,7 @@ _NUMBERS: dict[str, Callable[[bytes, str, int], Compare]] = {
 
 
 def comparison(line: str) -> Compare:
-    """Parse one transaction comparison. Invalid input raises the same errors as in etcdctl."""
+    """Parse one transaction comparison. Invalid input raises etcdctl-style errors."""
     target, parenthesis, rest = line.partition("(")
     if not parenthesis:
         raise _invalid(f"malformed comparison: {line}")

@@ -152,7 +152,9 @@ def diff(
 
 
 def _lacks_source(words: tuple[str, ...], kube: KubeSettings) -> bool:
-    """Check whether the arguments specify only types and objects, in which case the sources are taken from backstay.toml."""
+    """Check whether the sources are taken from backstay.toml. This is the case if it defines a repository and the
+    arguments specify only types and objects.
+    """
     access = kube.sources.access
     names = [named.entry.name for named in configured_repositories(access.config, access.environment)]
     if not names or any(word == LIVE or word in names or os.path.lexists(word) for word in words):

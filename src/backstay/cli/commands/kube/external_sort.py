@@ -31,7 +31,7 @@ class Listing:
     """A helper that prepares a list for printing. The list is sorted by the key function `order`, or left unsorted if
     that is None.
 
-    At most `held_bytes` of text is kept in memory. The rest is written to a temporary file in the directory returned by
+    If the buffered entries reach `held_bytes`, they are spilled to a temporary file in the directory returned by
     `spill`. Raises `TargetFull` if that directory runs out of disk space.
     """
 

@@ -576,7 +576,9 @@ def _omissions(plan: Plan) -> Iterator[str]:
 
 
 def _is_routine(step: Step) -> bool:
-    """Check whether the object was deleted together with its pod and is not a storage object, so that no data was lost with it."""
+    """Check whether the object is skipped because it belongs to a pod and is not a storage object, so that no data is
+    lost with it.
+    """
     return step.left is Left.OF_POD and step.identity.kind not in STORAGE
 
 

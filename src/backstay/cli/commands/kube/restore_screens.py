@@ -101,8 +101,8 @@ class Screens:
         )
 
     def ask(self, named: Plan) -> Plan | None:
-        """Print the plan and ask for confirmation once. Return the plan to apply, or None if the user declines
-        interactively.
+        """Print the plan and ask for confirmation once, unless the plan does not change the cluster. Return the plan to
+        apply, or None if the user declines interactively.
 
         Raise `Interrupted` if a non-interactive run is not confirmed.
         """
@@ -125,7 +125,7 @@ class Screens:
         return job.choose(named, takes_all=answer is Answer.ALL)
 
     def show_ending(self, plan: Plan, remarks: Sequence[errors.BackstayError]) -> None:
-        """Print any remaining problems and the closing summary.
+        """Print any remaining problems, followed by the closing summary if the user chose the plan interactively.
 
         If the output is machine-readable and the user did not choose the plan interactively, raise the first problem as
         an error instead.

@@ -1,4 +1,4 @@
-"""The `backstay lab` subcommands that do not open a shell. The others are in `start.py`."""
+"""The `backstay lab` subcommands other than `start`, `resume` and `reset`, which are in `start.py`."""
 
 import time
 from collections.abc import Mapping
@@ -218,7 +218,9 @@ def solution(call: Call) -> None:
 
 
 def _begun() -> tuple[Practice, Current]:
-    """Return the most recently started lab, even if it is not running. Raise `LabAbsent` if no lab has been started."""
+    """Return the user's `Practice` and the most recently started lab, even if it is not running. Raise `LabAbsent` if
+    no lab has been started.
+    """
     practice = output.practice()
     current = practice.current()
     if current is None:

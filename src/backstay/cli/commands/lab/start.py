@@ -1,4 +1,6 @@
-"""The `backstay lab start`, `resume` and `reset` commands, which set up a lab's broken cluster and open a shell in it."""
+"""The `backstay lab start`, `resume` and `reset` commands, which set up a lab's broken cluster. `start` and `resume`
+also open a shell in it.
+"""
 
 import random
 import signal

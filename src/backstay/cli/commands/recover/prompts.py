@@ -248,8 +248,8 @@ def confirm_and_restore_pki(
 
 
 def show_plan(call: Call, progress: Progress, plan: Any, text: Callable[[], str], *, has_heading: bool = False) -> bool:
-    """Print the plan and return whether to apply it, which is False for a dry run. Set `has_heading` if `text` includes
-    its own heading.
+    """Print the plan, unless the user specified both --yes and --quiet without --dry-run. Return whether to apply the
+    plan, which is False for a dry run. Set `has_heading` if `text` includes its own heading.
     """
     progress.finish()
     if call.dry_run:
@@ -261,8 +261,8 @@ def show_plan(call: Call, progress: Progress, plan: Any, text: Callable[[], str]
 
 
 def show_report(call: Call, report: object, text: Callable[[], str], problem: str, doctor: Command) -> int:
-    """Print the report and return the exit status, which is 0 only if the cluster is healthy. `problem` describes what
-    is still wrong, if anything.
+    """Print the report and return the exit status, which is 0 if `problem` is empty. `problem` describes what is still
+    wrong, if anything.
     """
     ending = f"\n\n{paragraph(f'Not healthy yet: {problem}. Run `{doctor}`')}" if problem else ""
     call.show(report, lambda: text() + ending)

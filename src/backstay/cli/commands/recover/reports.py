@@ -94,7 +94,7 @@ def _capitalized(sentence: str) -> str:
 
 
 def question(verb: str, other_sources: int = 0, *, in_full: bool) -> str:
-    """Return the confirmation prompt for a plan, with a hint about what -v would show."""
+    """Return the confirmation prompt for a plan. Unless `in_full` is set, it includes a hint about what -v would show."""
     others = f" and {counted(other_sources, 'other restore source')}" if other_sources else ""
     return f"{verb}?" if in_full else f"{verb}? (-v shows the steps{others})"
 
@@ -345,7 +345,7 @@ def reminders(lines: Sequence[str]) -> list[str]:
 
 
 def join_text(report: JoinReport, *, in_full: bool) -> str:
-    """Format the report of a join, ending with the command to run on the next host."""
+    """Format the report of a join, ending with the command to run on the next host, if there is one."""
     rows = [
         ("Joined", f"{report.joined}, through {report.url}"),
         members_row(report),

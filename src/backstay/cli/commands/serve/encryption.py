@@ -46,8 +46,8 @@ class StoreEncryption:
         return f"--encryption-config={self.file}", *(f"--without-key={name}" for name in self.given_up)
 
     def checked(self) -> StoreOptions:
-        """Read the encryption keys so that a database can be checked without opening it. Errors from `read_store_keys`
-        are propagated.
+        """Read the encryption keys without retrying, for example to check a database without opening it. Errors from
+        `read_store_keys` are propagated.
         """
         return StoreOptions(sealing=read_store_keys(self.file), given_up=self.given_up)
 

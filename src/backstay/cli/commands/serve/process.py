@@ -30,7 +30,7 @@ Python's default of 5 ms would add latency to every request.
 
 def prepare_process() -> None:
     """Tune the process for serving. This shortens the thread switch interval and retains some freed memory for reuse.
-    It also raises the open file limit, because each connection needs three file descriptors.
+    It also raises the open file limit, because each connection needs up to three file descriptors.
     """
     sys.setswitchinterval(SWITCH_SECONDS)
     keep_small_blocks(SERVER_KEPT_BYTES)

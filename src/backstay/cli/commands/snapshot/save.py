@@ -233,7 +233,9 @@ def as_data(report: SaveReport) -> dict[str, Plain]:
 
 
 def as_text(report: SaveReport, reporting: Reporting) -> str:
-    """Format etcdctl's usual output followed by a verification summary, or by the full report with -v."""
+    """Format etcdctl's usual output followed by a verification summary, or by the full report with -v. With --quiet,
+    the summary is omitted if the snapshot is up to date.
+    """
     lines = [f"Snapshot saved at {report.path}"]
     if report.storage_version:
         lines.append(f"Server version {report.storage_version}")

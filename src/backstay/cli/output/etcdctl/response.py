@@ -1,7 +1,7 @@
 """Defines `Printable`, an etcd response with its output formats, and helpers for lines common to many responses.
 
-A rendering function is None if etcdctl does not support that format for the response. Requesting such a format causes
-an error with exit status 4.
+The `fields` or `table` function is None if etcdctl does not support that format for the response. Requesting such a
+format causes an error with exit status 4.
 """
 
 from collections.abc import Callable
@@ -37,7 +37,9 @@ class Printable:
     json: Callable[[], object] | None = None
 
     def text(self, form: EtcdFormat) -> str | None:
-        """Render the response without a trailing newline, or return None if etcdctl does not support the format."""
+        """Render the response without a trailing newline. Return None if etcdctl does not support the format, or if the
+        format is `protobuf`, which is not text.
+        """
         if form is EtcdFormat.SIMPLE:
             return self.simple()
         if form is EtcdFormat.FIELDS:

@@ -82,7 +82,7 @@ class _Initializing(NamedTuple):
 
 
 def _initializing(pod: JsonObject, sidecars: set[str], word: str, total: int) -> _Initializing:
-    """Summarise the init containers, stopping at the first one that has not finished."""
+    """Summarise the init containers, stopping at the first one that is blocking the pod."""
     ready = restarts = sidecar_restarts = 0
     last = sidecar_last = ""
     for index, status in enumerate(items(pod, "status", "initContainerStatuses")):

@@ -38,9 +38,9 @@ def old_authority(scene: Scene) -> str:
 
 @once
 def why_invalid(scene: Scene) -> str:
-    """Check whether the two expired certificates have been renewed correctly. Return a diagnosis if either of them
-    expires within 30 days, does not match its private key or was not issued by the original CA. Otherwise, return an
-    empty string.
+    """Check whether the two expired certificates have been renewed correctly. Return a diagnosis if the original CA was
+    replaced, or if either certificate is unreadable, expires within 30 days, does not match its private key or was not
+    issued by that CA. Otherwise, return an empty string.
     """
     if problem := old_authority(scene):
         return problem

@@ -1,7 +1,8 @@
 """Runs the script of the lab's CronJob once, simulating the file system of its container.
 
-No real container is used. Paths that are backed by a volume in cronjob.yaml are mapped to the volume's host path. Other
-paths are mapped into an empty directory, because a real container could not access those host files either.
+No real container is used. Paths that are backed by a hostPath volume in cronjob.yaml are mapped to the volume's host
+path. Other paths that a backup script typically uses are mapped into a temporary directory, because a real container
+could not access those host files either.
 """
 
 import os
