@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Protocol
 
-from backstay.durable.pacing import STEP_BYTES, freed_in_steps, pace
+from backstay.durable.pacing import STEP_BYTES, freed_in_steps, is_paced
 from backstay.durable.room import NOTE_BYTES, grant_room
 from backstay.durable.unsupported_operations import UNSUPPORTED, lacks
 from backstay.runtime import file_status
@@ -94,8 +94,8 @@ class LocalDisk:
             if is_next_step or position <= NOTE_BYTES < end:
                 grant_room(descriptor, size + STEP_BYTES)
             _write_fully(descriptor, batch)
-            if is_next_step:
-                pace(descriptor, position, end, _sync)
+            if is_next_step and is_paced(descriptor):
+                _sync(descriptor)
             position = end
 
     def write_at(self, descriptor: int, data: bytes, offset: int) -> None:

@@ -8,21 +8,15 @@ import contextlib
 import fcntl
 import os
 import signal
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 from backstay.durable.etcd_disks import is_etcd_disk
 
 STEP_BYTES = 2 << 20
-"""The minimum number of bytes written between two fsyncs of a throttled file."""
-_LARGEST_STEP_BYTES = 8 << 20
-_SYNC_SECONDS = 0.012
-"""The target maximum duration of one fsync. etcd's own fsyncs normally take up to 10 ms."""
+"""The number of bytes written between two fsyncs of a throttled file."""
 _FREED_BYTES = 8 << 20
 _outages: list[None] = []
-_steps: dict[int, int] = {}
-"""The current number of bytes to write between fsyncs, per device."""
 
 
 @contextlib.contextmanager
@@ -40,32 +34,6 @@ def full_speed() -> Iterator[None]:
 def is_paced(target: Path | int) -> bool:
     """Check whether writes to `target`, a directory or file descriptor, must be throttled to avoid stalling a running etcd."""
     return not _outages and is_etcd_disk(target)
-
-
-def next_step(step: int, seconds: float) -> int:
-    """Return the number of bytes to write before the next fsync. The previous fsync covered `step` bytes and took
-    `seconds`.
-
-    Much of the cost of an fsync is fixed, so writing more bytes per fsync gives higher throughput. After a slow fsync,
-    the amount drops back to the minimum.
-    """
-    if seconds > _SYNC_SECONDS:
-        return STEP_BYTES
-    return min(2 * step, _LARGEST_STEP_BYTES) if seconds <= _SYNC_SECONDS / 2 else step
-
-
-def pace(descriptor: int, begin: int, end: int, sync: Callable[[int], None]) -> None:
-    """Sync a file on etcd's disk at regular intervals while it is being written. `sync` is called if the write from
-    offset `begin` to `end` crossed a multiple of the current step size. Files on other disks are not synced.
-    """
-    if not is_paced(descriptor):
-        return
-    device = os.fstat(descriptor).st_dev
-    step = _steps.get(device, STEP_BYTES)
-    if begin // step < end // step:
-        began = time.monotonic()
-        sync(descriptor)
-        _steps[device] = next_step(step, time.monotonic() - began)
 
 
 @contextlib.contextmanager

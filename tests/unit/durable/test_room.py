@@ -137,22 +137,11 @@ def test_the_files_of_a_drill_have_no_name(tmp_path: Path) -> None:
         assert (tmp_path / "db").read_bytes() == b"a Secret" and (tmp_path / "db").stat().st_nlink == 0
 
 
-@pytest.mark.parametrize(
-    ("has_etcd", "allowed_seconds", "steps"),
-    [(True, -1, [2, 4, 6, 8, 9, 8, 0]), (True, 3600, [2, 4, 8, 9, 8, 0]), (False, -1, [9])],
-    ids=["slow disk", "fast disk", "no etcd"],
-)
+@pytest.mark.parametrize(("has_etcd", "steps"), [(True, [2, 4, 6, 8, 9, 8, 0]), (False, [9])])
 def test_on_the_disk_of_etcd_a_file_grows_and_shrinks_in_steps(
-    tmp_path: Path,
-    disk: SimpleNamespace,
-    monkeypatch: pytest.MonkeyPatch,
-    has_etcd: bool,
-    allowed_seconds: int,
-    steps: list[int],
+    tmp_path: Path, disk: SimpleNamespace, monkeypatch: pytest.MonkeyPatch, has_etcd: bool, steps: list[int]
 ) -> None:
     disk.has_etcd = has_etcd
-    monkeypatch.setattr(pacing, "_steps", {})
-    monkeypatch.setattr(pacing, "_SYNC_SECONDS", allowed_seconds)
     synced: list[os.stat_result] = []
     monkeypatch.setattr(os, "fsync", lambda descriptor: synced.append(os.fstat(descriptor)))
     LocalStore(tmp_path).put("file", os.urandom(9 * MIB))
