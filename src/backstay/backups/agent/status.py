@@ -111,7 +111,7 @@ class ClusterStatus:
     missing: tuple[str, ...]
     findings: tuple[Finding, ...]
     is_running: bool = False
-    """Whether a backup is currently running on this host."""
+    """Whether another process on this host holds the cluster's run lock, usually because a scheduled backup is in progress."""
     rpo: timedelta | None = None
     """The configured RPO or, without a configuration file, the last RPO in the audit log."""
     causes: Mapping[Finding, Cause] = field(default_factory=dict)

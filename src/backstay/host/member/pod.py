@@ -34,7 +34,7 @@ class PodMember(HostMember):
 
     def start_obstacles(self) -> Maybe[tuple[Obstacle, ...]]:
         """Report that nothing prevents the etcd pod from starting. backstay's own pod has already started on the same
-        node with the same image, volumes and Secrets, so the etcd pod should be able to start too.
+        node with the same volumes and Secrets, so the etcd pod should be able to start too.
         """
         return ()
 
