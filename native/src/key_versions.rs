@@ -17,8 +17,8 @@ struct Update {
     version: i64,
 }
 
-/// A table of all updates to existing keys in one database file, in revision order. When the file grows, the new table
-/// shares its existing chunks with the previous table.
+/// A table of the puts that updated an existing key in one database file, in revision order. When the file grows, an
+/// extended table is created that shares the existing data with this one instead of copying it.
 #[derive(Clone, Debug, Default)]
 pub struct KeyVersions {
     /// The updates, stored in non-empty chunks.
@@ -28,9 +28,8 @@ pub struct KeyVersions {
 impl KeyVersions {
     /// Returns a copy of this table extended with the records from additional leaf pages of `file`.
     ///
-    /// Returns `None` if the updates are not in revision order or a record has an unexpected format. Such a record
-    /// cannot simply be skipped, because a lookup (`of`) treats a record that is not in the table as the creation of a
-    /// key.
+    /// Returns `None` if the updates are not in revision order or a record has an unexpected format. Skipping such a
+    /// record would be wrong, because lookups assume that any record missing from the table created its key.
     pub fn extended(&self, file: &[u8], page_size: usize, leaves: &[u64]) -> Option<Self> {
         let mut run = Vec::new();
         for &number in leaves {

@@ -7,11 +7,11 @@ use crate::leaf_heads::{ELEMENT, HEADER, LEAF, REVISION, array};
 use crate::protobuf::{Fields, Value};
 use std::cmp::Ordering;
 
-/// Finds the record that a put wrote to the database file `data`, given its revision `main` and sub-revision `sub`.
-/// Returns `None` if the record is missing or the data has an unexpected format.
+/// Finds the put record with revision `main` and sub-revision `sub` in the database file `data`. Returns `None` if the
+/// record is missing or the data has an unexpected format.
 ///
-/// `leaves` lists, in order, the numbers of the leaf pages that may contain the record. There is more than one if the
-/// transaction's records span several pages.
+/// `leaves` contains the numbers of the leaf pages to search, in order. There can be several because a transaction's
+/// records may span pages.
 pub fn find<'a>(
     data: &'a [u8],
     leaves: &[u64],

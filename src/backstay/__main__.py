@@ -76,10 +76,11 @@ def _leave(status: int) -> NoReturn:
 
 
 def _repeat_interrupt(ignored: sys.UnraisableHookArgs) -> None:
-    """Re-raise a swallowed `KeyboardInterrupt` at the next function call.
+    """Make sure that Ctrl-C is not lost when Python swallows the `KeyboardInterrupt`.
 
-    Python ignores exceptions in destructors and weakref callbacks, and a weakref callback runs at the end of every
-    import. Sending the signal again would not help because its handler would run inside this hook.
+    Python ignores exceptions in destructors and weakref callbacks, and such a callback runs at the end of every import.
+    This hook raises the exception again at the next function call. Sending the signal again would not help, because its
+    handler would run inside this hook.
     """
     interrupt = ignored.exc_value
     if not isinstance(interrupt, KeyboardInterrupt):

@@ -26,8 +26,8 @@ impl Level {
 /// The progress of writing the branch pages above the pages in `level`.
 struct Branches {
     level: Level,
-    /// For each remaining branch, the index just past its last child. The list is reversed so that the next branch to
-    /// write is the last element.
+    /// The end index (exclusive) of the children of each branch that has not been written yet. The list is in reverse
+    /// order so that the next branch can be popped from the end.
     ends: Vec<usize>,
     /// The index of the next branch's first child, and the offset of that child's key.
     done: (usize, usize),
@@ -121,8 +121,8 @@ impl TreeWriter {
         self.written.clear();
     }
 
-    /// Starts the next tree with existing leaves and continues writing at `next_page`. `leaves` contains the first key
-    /// and page number of each leaf.
+    /// Starts the next tree from leaf pages that have already been written. `leaves` contains the first key and page
+    /// number of each leaf, and new pages are numbered from `next_page`.
     pub fn go_on_from<'a>(
         &mut self,
         leaves: impl Iterator<Item = (&'a [u8], u64)>,
@@ -178,8 +178,8 @@ impl TreeWriter {
 
     /// Writes the last leaf and the branch pages of the tree, and returns the root page number.
     ///
-    /// Returns None once about `budget` bytes have accumulated in `written`. The caller must then consume those pages
-    /// and call this method again.
+    /// Stops early and returns `None` once about `budget` bytes are buffered. The caller must then drain the buffer
+    /// (`written`) and call this method again.
     pub fn finish(&mut self, budget: usize) -> Option<u64> {
         let mut branches = self.branches.take().unwrap_or_else(|| {
             if !self.sizes.is_empty() || self.leaves.pages.is_empty() {

@@ -1,9 +1,12 @@
-//! Computes two SHA-256 digests in one pass: one of a file, and one of the same file with its first pages moved to the
-//! end. The Python implementation is in `snapshot/canonical.py`.
+//! Computes the two SHA-256 digests that a restore needs in a single pass. The Python implementation is in
+//! `snapshot/canonical.py`.
 //!
-//! A restore needs both. It appends the first digest to the file and compares the second with the digest stored in the
-//! backup. With SHA extensions or AVX-512, two digests take barely longer than one. Otherwise, each digest is computed
-//! on its own thread.
+//! * The digest of the file as it is, which the restore appends to the file.
+//! * The digest of the file with its first pages moved to the end, which the restore compares with the digest stored in
+//!   the backup.
+//!
+//! With SHA extensions or AVX-512, two digests take barely longer than one. On other CPUs, each digest is computed on
+//! its own thread.
 
 #[cfg(target_arch = "x86_64")]
 mod avx512;

@@ -130,8 +130,8 @@ impl Writer {
         self.shared.pending().last_index
     }
 
-    /// Appends entries to the WAL. Returns the index of the last entry and the sequence number that the durability
-    /// watermark will reach once the entries are durable.
+    /// Appends entries to the WAL. Returns the index of the last entry and the sequence number of this submission. The
+    /// entries are durable once the durability watermark reaches that number.
     pub fn submit<'a>(&self, entries: impl Iterator<Item = (Kind, &'a [u8])>) -> (u64, u64) {
         self.add(|pending| {
             for (kind, data) in entries {

@@ -12,8 +12,8 @@ use std::path::Path;
 
 /// The number of zero bytes written ahead at a time. A larger value would noticeably delay the sync that flushes them.
 const AHEAD: usize = 256 << 10;
-/// The write size at which zero-filling is skipped. For writes this large, writing the blocks twice would cost more
-/// than committing the file system's journal.
+/// Writes of this size or larger skip zero-filling, because writing their blocks twice would cost more than committing
+/// the file system's journal.
 const LARGE_GROUP: usize = AHEAD / 4;
 
 static ZEROS: [u8; AHEAD] = [0; AHEAD];

@@ -42,8 +42,8 @@ impl From<Unusual> for Problem {
 impl RecordRows {
     /// Creates a sorter that spills to the temporary file descriptor `spill`, encrypting the spilled data with `key`.
     ///
-    /// With `are_placed`, the sorter does not copy the values. It rereads each one from the database file when it is
-    /// needed. These reads are in random order, so the file should be in the page cache.
+    /// If `are_placed` is set, the sorter stores the location of each value in the database file instead of a copy. It
+    /// later reads the values in random order, so the file should be in the page cache.
     #[new]
     fn new(spill: i32, key: [u8; 32], limit: usize, are_placed: bool) -> PyResult<Self> {
         Ok(Self {
@@ -53,10 +53,11 @@ impl RecordRows {
         })
     }
 
-    /// Adds the records from the given leaf `pages`, stopping at the first page with an unexpected format.
+    /// Distributes the records in the leaf `pages` between two sorters, stopping at the first page with an unexpected
+    /// format.
     ///
-    /// `kinds` specifies what to do with each record, starting at index `first`: 0 skips the record, 1 adds it to this
-    /// sorter and 2 adds it to the sorter `others`.
+    /// `kinds` contains one byte per record, starting at index `first`: 0 skips the record, 1 adds it to this sorter
+    /// and 2 adds it to the sorter `others`.
     ///
     /// Returns the number of pages read and the next index into `kinds`, or `None` if a record has an unexpected
     /// format. Raises `OSError` on I/O errors.

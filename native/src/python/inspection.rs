@@ -71,8 +71,10 @@ impl StorePass {
         })
     }
 
-    /// Adds the embedded server's in-memory records, starting at `rows[start]`, until at least `enough` bytes have been
-    /// added. Each row is a (packed revision, `KeyValue`) tuple. Returns the index of the next row.
+    /// Adds a batch of the embedded server's in-memory records to the scan, and returns the index of the next row.
+    ///
+    /// Each row is a (packed revision, `KeyValue`) tuple. The batch starts at `rows[start]` and ends once it totals
+    /// `enough` bytes or no rows remain.
     fn add_rows(
         &mut self,
         data: PyBuffer<u8>,
@@ -119,11 +121,10 @@ impl StorePass {
         py.detach(|| self.inspection.read_hash(file, budget).ok())
     }
 
-    /// Returns the per-record information that is needed to take a backup. It can be retrieved only once, so later
-    /// calls return `None`.
+    /// Returns the flags, revisions and digests of the records, which are needed to take a backup. They can be
+    /// retrieved only once, so later calls return `None`.
     ///
-    /// The result is a tuple of these `Classification` fields: `flags`, `numbers`, `keeps_tombstones`, `state` and
-    /// `everything`.
+    /// The result is a tuple of the public fields of `Classification`, in the order in which they are declared.
     fn classification<'py>(&mut self, py: Python<'py>) -> PyResult<Option<Classified<'py>>> {
         let Some(found) = self.inspection.take_classification() else {
             return Ok(None);

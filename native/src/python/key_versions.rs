@@ -38,10 +38,10 @@ impl KeyVersions {
     }
 
     /// Encodes the rows of a keys-only range response, which have no values or leases. `keys` contains each row's key,
-    /// and `packed` contains its revision as a packed integer.
+    /// and `packed` contains its packed revision.
     ///
-    /// Each record is first looked up among the in-memory records in `newer`. A record that is not there must exist in
-    /// the database file.
+    /// Every record must be either in the dictionary of in-memory records (`newer`), which is checked first, or in the
+    /// database file.
     fn encode<'py>(
         &self,
         keys: Vec<Bound<'py, PyBytes>>,

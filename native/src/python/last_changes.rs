@@ -28,8 +28,8 @@ impl LastChanges {
         }
     }
 
-    /// Adds the changes in one data file whose revisions are greater than `after` and at most `end`. `frames` contains
-    /// the content and record count of each frame in the file.
+    /// Adds the changes from one data file, which must have revisions greater than `after` and at most `end`. `frames`
+    /// contains the content and record count of each frame in the file.
     ///
     /// Returns `false` if the data has an unexpected format or the size limit is reached. The caller must then fall
     /// back to the Python implementation.

@@ -5,11 +5,12 @@ use crate::record_leaves::{Leaves, Record};
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyList, PyTuple};
 
-/// Encodes records into leaf pages, starting at `rows[start]`, until the pages total `enough` bytes or `page_size / 16`
-/// rows have been read. Each row is a (packed revision, `KeyValue`) tuple. Only the page that contains the final row
-/// may be partially filled.
+/// Encodes a batch of records as leaf pages. Returns the pages, the first revision and page number of each page, and
+/// the index of the next row.
 ///
-/// Returns the pages, the first revision and page number of each page, and the index of the next row.
+/// Each row is a (packed revision, `KeyValue`) tuple. The batch starts at `rows[start]` and ends once the pages total
+/// `enough` bytes or `page_size / 16` rows have been read. Only full pages are returned, except for the page that
+/// contains the very last row.
 #[pyfunction]
 #[allow(clippy::type_complexity)] // The return type is described in the doc comment.
 pub fn encode_record_leaves<'py>(

@@ -1,5 +1,5 @@
-//! Converts the gRPC server's notifications and queries (everything except calls) to Python tuples whose first element
-//! identifies the type.
+//! Converts the gRPC server's notifications to Python tuples, whose first element identifies the type. Notifications
+//! cover everything that the server reports to or asks of Python, other than gRPC calls.
 
 use super::call_tuples::Operations;
 use crate::wire::Notice;

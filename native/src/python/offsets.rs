@@ -123,13 +123,13 @@ impl NewestRecords {
         .collect()
     }
 
-    /// Narrows the table down to the keys that may match a search. A key is kept if any of the following is true:
-    /// * Its record contains one of the file offsets in `hits`, which must be sorted.
-    /// * The predicate `lets_through` accepts its value.
-    /// * Its record has an unexpected format.
+    /// Narrows the table down to the keys that may match a search.
     ///
-    /// The predicate receives the first bytes of a value. It is called once per Kubernetes object type, and once for
-    /// each value that has no type header.
+    /// A key is kept if its record contains a search hit, if the predicate `lets_through` accepts its value, or if its
+    /// record has an unexpected format. `hits` contains the file offsets of the hits and must be sorted.
+    ///
+    /// The predicate receives the first bytes of a value. It is called only once per Kubernetes object type, but for
+    /// every value that has no type header.
     fn sifted(
         &mut self,
         py: Python<'_>,

@@ -81,8 +81,9 @@ impl PointMerger {
         self.is_unusual |= !matches!(given, Some(Ok(())));
     }
 
-    /// Enables a check that the backup's current keys and values can be read from its first data files alone. `chain`
-    /// is the number of those files. If the check fails, `is_unusual` is set.
+    /// Enables a check that the full backup and its increments contain all of the backup's current keys and values,
+    /// without relying on the other data files. They are the first `chain` data files. If the check fails, `is_unusual`
+    /// is set.
     fn check_state(&mut self, chain: usize) {
         if let Some(merger) = &mut self.merger {
             merger.check_state(chain);
@@ -107,9 +108,8 @@ impl PointMerger {
         Ok(found)
     }
 
-    /// Returns the next records as `RecordFields` tuples (see `repository/records.py`), and otherwise works like
-    /// `take_records`. Records without a key are skipped. If a record has unexpected fields, the list ends before that
-    /// record and `is_unusual` is set.
+    /// Works like `take_records`, but returns the records as `RecordFields` tuples (see `repository/records.py`) and
+    /// skips records without a key. At the first record with unexpected fields, it stops and sets `is_unusual`.
     fn take_fields<'py>(&mut self, py: Python<'py>) -> PyResult<Bound<'py, PyList>> {
         let found = PyList::empty(py);
         for each in self.take_stream() {
@@ -166,8 +166,8 @@ impl PointMerger {
             .map_or_else(Vec::new, |merger| merger.leases.iter().copied().collect())
     }
 
-    /// The number of revisions after the compact revision that have a record. They are counted only if the merge was
-    /// created with `until` set to 0.
+    /// The number of distinct revisions among the records newer than the compact revision. Only available if the merger
+    /// was created with `until` set to 0.
     #[getter]
     fn revisions(&self) -> usize {
         self.merger

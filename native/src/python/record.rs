@@ -120,11 +120,11 @@ pub fn record_sizes(
 /// A database file, its page size, and the first revision and page number of each leaf.
 type LentLeaves<'py> = (Bound<'py, PyAny>, usize, PyBuffer<u64>, PyBuffer<u64>);
 
-/// Encodes the puts at the revisions `packed` as the rows of a range response. Records are looked up by packed revision
-/// in `newer` first, and then in the database file in `leaves`. If `keys_only` is set, values and leases are omitted.
-/// Encrypted values are decrypted with `ciphers`.
+/// Looks up put records by their packed revisions and encodes them as the rows of a range response. Returns `None` if
+/// the caller must fall back to the Python implementation.
 ///
-/// Returns `None` if the caller must fall back to the Python implementation.
+/// The in-memory records (`newer`) are searched before the database file (`leaves`). Encrypted values are decrypted
+/// with `ciphers`. If `keys_only` is set, values and leases are omitted.
 #[pyfunction]
 pub fn encode_found<'py>(
     py: Python<'py>,

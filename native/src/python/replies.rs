@@ -30,8 +30,8 @@ pub fn framed_parts(parts: Vec<PyBackedBytes>) -> Result<Vec<Bytes>, Status> {
     Ok(framed)
 }
 
-/// Converts a Python reply, which is a revision (for a Put), the parts of a range response, an encoded protobuf message
-/// or an error. Returns `None` if the response is deferred.
+/// Converts a reply from the Python request handler, or returns `None` if the handler has deferred its response. A
+/// reply can be a revision (for a Put), the parts of a range response, an encoded protobuf message or an error.
 pub fn read_reply(header: &Header, reply: &Bound<'_, PyAny>) -> PyResult<Option<Answer>> {
     if let Ok(message) = reply.cast::<PyBytes>() {
         return Ok(Some(Answer::Message(framed(message.as_bytes()))));

@@ -50,8 +50,8 @@ impl Segments for LocalSegments {
     }
 }
 
-/// An adapter that delegates to the Python segments object. If a test simulates the disk, that object handles all I/O.
-/// Otherwise, it only preallocates and rotates segments.
+/// An adapter for the Python object that manages the WAL segments. That object normally only preallocates and rotates
+/// segments, but it handles all I/O in tests that simulate the disk.
 pub struct PythonSegments(pub Py<PyAny>);
 
 impl Segments for PythonSegments {

@@ -83,8 +83,8 @@ impl StoreThread {
                 }
             }
         }
-        // Put the deferred calls at the front so that they are registered before any responses are processed. The
-        // handler may already have responded to one of them while it was processing the batch.
+        // Register the deferred calls before any responses are processed, by putting them first in the output. The
+        // handler may already have responded to a deferred call while it was processing the batch.
         self.outputs.splice(..0, later);
         Ok(())
     }
@@ -97,8 +97,8 @@ impl StoreThread {
         waiting
     }
 
-    /// Queues the same messages on each stream. There is one message per element of `middles`, with `start` as its
-    /// prefix and `end` as its suffix. Returns the largest number of bytes now queued on any of the streams.
+    /// Queues the same messages on each stream, and returns the size in bytes of the longest resulting queue. Each
+    /// element of `middles` becomes one message, with `start` prepended and `end` appended.
     pub fn send_all<'a>(
         &mut self,
         streams: impl Iterator<Item = &'a Arc<Stream>>,

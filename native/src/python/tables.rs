@@ -21,7 +21,8 @@ pub fn newest_of<'py>(
         .collect()
 }
 
-/// Returns those of `keys` that exist just before revision `bound`, meaning that their latest earlier record is a put.
+/// Returns the keys in `keys` that exist just before revision `bound`. A key exists if its latest record below that
+/// revision is a put.
 #[pyfunction]
 pub fn live_keys<'py>(
     keys: Vec<Bound<'py, PyBytes>>,

@@ -166,8 +166,9 @@ impl Wire {
         py.detach(|| self.shared.inbox.wait(Duration::from_secs_f64(seconds)));
     }
 
-    /// Lets the network thread call the Python function `answer` directly whenever a few short calls are pending. The
-    /// thread keeps doing so until `reclaim` is called or the function no longer returns `True`.
+    /// Allows the network thread to handle calls itself, by calling the Python function `answer`, whenever only a few
+    /// short calls are pending. This lasts until `reclaim` is called or the function returns anything other than
+    /// `True`.
     fn lend(&self, answer: Py<PyAny>) {
         self.shared.inbox.lend(Box::new(move || {
             let call = |py: Python<'_>| answer.call0(py).and_then(|again| again.extract(py));
@@ -175,8 +176,8 @@ impl Wire {
         }));
     }
 
-    /// Takes the database back from the network thread. Waits for any running callback to finish, after which that
-    /// thread does not run Python code until `lend` is called again.
+    /// Stops the network thread from handling calls itself, and waits for any call that it is handling to finish. The
+    /// network thread does not run Python code again until the next call to `lend`.
     fn reclaim(&self, py: Python<'_>) {
         py.detach(|| self.shared.inbox.reclaim());
     }
@@ -189,8 +190,8 @@ impl Wire {
             let incoming = inbox.take(limit);
             let is_last = incoming.is_empty();
             let calls = lock(&self.store_thread).take(py, inbox, &self.operations, incoming)?;
-            // The batch is empty if all of its events were for closed streams. Try again in that case, because the
-            // descriptor would not become readable again to signal the events that are still queued.
+            // Events for closed streams are dropped, so the batch can be empty while more events are still queued. Try
+            // again in that case, because the descriptor will not signal those events a second time.
             if is_last || !calls.is_empty() {
                 return Ok(calls);
             }
@@ -252,8 +253,8 @@ impl Wire {
         lock(&self.store_thread).send(stream, body)
     }
 
-    /// Queues the same messages on several streams. One message is built for each element of `middles`, with `start` as
-    /// its prefix and `end` as its suffix. Returns the size in bytes of the longest queue among those streams.
+    /// Queues the same messages on several streams, and returns the size in bytes of the longest resulting queue. Each
+    /// element of `middles` becomes one message, with `start` prepended and `end` appended.
     // The lists are passed by value so that they are converted from Python only once.
     #[allow(clippy::needless_pass_by_value)]
     fn send_all(

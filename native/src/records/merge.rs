@@ -24,11 +24,11 @@ pub struct Rules {
     pub compact: u64,
     /// The revision whose tombstones are retained despite compaction, if any.
     pub tombstones_at: Option<u64>,
-    /// The revisions, as (main, sub) pairs, of puts that disappeared from the source database even though no later
-    /// record overwrote or deleted them.
+    /// The (main, sub) revisions of puts that have disappeared from the source database without being overwritten or
+    /// deleted by a later record.
     pub vanished: HashSet<(u64, u64)>,
-    /// The highest revision to include in the result. Newer records are omitted, but still contribute to the digest.
-    /// The value 0 produces an empty result and fills in `revisions` instead.
+    /// The highest revision to include in the result. Newer records are omitted, but still contribute to the digest. If
+    /// this is 0, the result is empty and the merger collects the records' revisions in `Merger::revisions` instead.
     pub until: u64,
     /// Whether the digest includes tombstones, or `None` if no digest is needed.
     pub digests_tombstones: Option<bool>,
@@ -72,8 +72,8 @@ pub struct Copied {
 /// The sort key of a data file's next row, consisting of the key, main revision, sub-revision and file index.
 type Place = (Vec<u8>, u64, u64, usize);
 
-/// Checks that the full backup and its increments are sufficient on their own: they must contain the same live records
-/// as all of the backup's data files combined.
+/// Checks that the live records can be read from the full backup and its increments alone. Merging the backup's other
+/// data files must not change which records are live.
 #[derive(Default)]
 struct StateCheck {
     /// The number of data files that make up the full backup and its incremental backups. They come first in the list
@@ -81,8 +81,7 @@ struct StateCheck {
     chain: usize,
     /// Whether the last record in the sorter came from the full backup or one of its increments.
     is_from_chain: bool,
-    /// Whether the current key exists according to the full backup and its incremental files, ignoring all other data
-    /// files.
+    /// Whether the current key would exist if only the full backup and its increments were merged.
     is_live_in_chain: bool,
 }
 
@@ -113,8 +112,8 @@ pub struct Merger {
     /// The indices of the data files that must supply another frame before merging can continue.
     waiting: Vec<usize>,
     rules: Rules,
-    /// Whether it is still undecided if the last record in the sorter is retained. `settle` decides once the next row
-    /// is known.
+    /// Whether the last record in the sorter may still be dropped. This depends on the next row, so `settle` decides
+    /// once that row is known.
     is_pending: bool,
     /// The records merged so far.
     pub sorter: Sorter,
@@ -127,8 +126,8 @@ pub struct Merger {
     pub live: u64,
     /// The lease IDs of the live keys.
     pub leases: HashSet<i64>,
-    /// The revisions above the compact revision for which a record exists. They are collected only if `Rules::until` is
-    /// 0. Otherwise, they can be counted from the merged records.
+    /// The distinct revisions of the records newer than the compact revision. They are collected only if `Rules::until`
+    /// is zero, because otherwise the caller can count them in the merged records.
     pub revisions: HashSet<u64>,
     /// If set, receives a copy of each record of the backup in key order.
     pub stream: Option<Vec<Copied>>,
@@ -154,8 +153,8 @@ impl Merger {
         }
     }
 
-    /// Enables an extra check during the merge: all of the backup's live records must be in its first data files, whose
-    /// number is given by `chain`. If the check fails, merging returns `Problem::Unusual`.
+    /// Enables a check that the full backup and its increments, which are the first `chain` data files, contain all of
+    /// the backup's live records. If the check fails, merging returns `Problem::Unusual`.
     pub fn check_state(&mut self, chain: usize) {
         self.state_check = Some(StateCheck {
             chain,

@@ -190,8 +190,8 @@ impl RowWriter {
         if row.sub != 0 {
             flags |= SUB;
         }
-        // `self.key` holds the previous row's key and is initially empty. If the first row has an empty key, it is
-        // therefore also encoded as `SAME_KEY`.
+        // `self.key` holds the previous row's key. It starts out empty, so a first row with an empty key also gets the
+        // `SAME_KEY` flag.
         if row.key == self.key {
             flags |= SAME_KEY;
         }

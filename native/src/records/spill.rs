@@ -1,9 +1,8 @@
 //! The temporary spill file of the external sorter. Frames are encrypted with an ephemeral key so that the values of
 //! Secrets are never written to disk in plaintext.
 //!
-//! Once a frame has been read, its disk space and page cache are released for later frames. Most frames of a small file
-//! are therefore never flushed to disk. The frames of a large file reach the disk regardless, so they use direct I/O,
-//! which halves the CPU time.
+//! A frame's disk space and page cache are released as soon as it has been read, so most of a small file is never
+//! flushed to disk. A large file is flushed anyway, so it uses direct I/O, which halves the CPU time.
 
 use std::fs::File;
 use std::io::{Error, ErrorKind, Result};

@@ -147,8 +147,8 @@ impl Survey {
         if is_next { Ok(()) } else { Err(Unusual) }
     }
 
-    /// Checks a record against the previous record of the same key, and then stores it as that key's latest record.
-    /// `numbers` contains the record's numeric fields and is set only for ordinary puts.
+    /// Checks a record against the previous record of the same key, and then stores it as that key's latest record. For
+    /// an ordinary put, `numbers` contains the create revision, mod revision and version. Otherwise, it is `None`.
     fn remember(
         &mut self,
         source: Source<'_>,
@@ -230,11 +230,11 @@ impl Survey {
         self.leases.keys().copied()
     }
 
-    /// Returns one byte per record, which is 1 if HashKV includes the record and 0 if HashKV skips it. The byte matters
-    /// only for records at or below the compact revision.
+    /// Returns one byte per record: 1 if HashKV includes the record, or 0 if it does not. The result is only relevant
+    /// for records at or below the compact revision.
     ///
-    /// Normally only the records of live keys are included. If there are no live keys, every put that survives
-    /// compaction is included.
+    /// Of these records, HashKV normally includes only the latest put of each key that still exists. If no keys exist,
+    /// it includes every put that survives compaction.
     pub fn counting(&self) -> Vec<u8> {
         let left = u8::from(self.live == 0);
         let counts = |flags: &u8| match *flags {
@@ -251,9 +251,10 @@ impl Survey {
     }
 }
 
-/// Checks that a put is consistent with the history of its key: it must continue the previous put, recreate the key
-/// after a deletion, or be the oldest put left after compaction. Distinguishing a version gap from corruption is left
-/// to the Python implementation.
+/// Checks that a put's create revision and version are consistent with the key's previous record. The put must update
+/// the previous put, create or recreate the key, or be the oldest put left after a compaction.
+///
+/// Any other put is left to the Python implementation, which decides whether it is a gap in the versions or corruption.
 fn continues(
     source: Source<'_>,
     compact: i64,

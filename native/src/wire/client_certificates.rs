@@ -41,8 +41,8 @@ pub async fn with_unverified<F: Future>(handshake: F) -> (F::Output, Option<Unve
     UNVERIFIED.scope(RefCell::default(), work).await
 }
 
-/// Defers a signature that the ring crate rejected: the signature is stored for verification in Python, and the
-/// handshake continues. This works only inside `with_unverified`; elsewhere, ring's error is returned.
+/// Lets the handshake continue if the ring crate rejects the client's signature, and saves the signature for Python to
+/// verify later. Signatures can only be saved inside `with_unverified`, so ring's error is returned anywhere else.
 fn or_keep(
     verified: Result<HandshakeSignatureValid, Error>,
     message: &[u8],

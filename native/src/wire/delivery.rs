@@ -17,8 +17,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::AbortHandle;
 
-/// Delivers each batch of output once the writes that it depends on are durable, until the server stops. Also handles
-/// the calls that `inbox` delegates to the network thread.
+/// Runs the delivery loop until the server stops. Each batch of output is sent once the writes that it depends on are
+/// durable. The loop also handles short calls directly while the database thread is idle (see `inbox`).
 pub async fn run(shared: &Arc<Shared>, sessions: &Sessions) {
     let delivery = Delivery { shared, sessions };
     let mut held = VecDeque::new();

@@ -37,7 +37,8 @@ pub async fn serve(shared: &Shared, conn: &Connection, socket: Socket) {
     shared.notices.tell(Notice::Http1Closed(conn.number));
 }
 
-/// Opens a socket to the Python HTTP service on behalf of the connection with ID `conn` in `Shared::connections`.
+/// Opens a socket to the Python HTTP service for a client connection. `conn` is the connection's ID in
+/// `Shared::connections`.
 pub fn connect(shared: &Shared, listener: usize, conn: u64) -> io::Result<UnixStream> {
     let (near, far) = std::os::unix::net::UnixStream::pair()?;
     near.set_nonblocking(true)?;

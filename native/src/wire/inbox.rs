@@ -1,8 +1,8 @@
 //! The queue of calls waiting for the database thread. Python takes the pending calls in batches.
 //!
-//! Waking a thread takes longer than a get or put. While the database thread is idle, it therefore lends the database
-//! to the network thread, which handles a few short calls directly. `reclaim` waits for those calls to finish, so only
-//! one thread uses the database at a time.
+//! Waking a thread takes longer than a get or put. While the database thread is idle, it therefore lets the network
+//! thread handle a few short calls directly. Before resuming, the database thread calls `reclaim` to wait for those
+//! calls to finish, so the two threads never use the database at the same time.
 
 use super::calls::{Request, Waiting};
 use super::connection::Connection;
@@ -185,9 +185,9 @@ impl Inbox {
             && queue.calls.iter().all(Incoming::is_short)
     }
 
-    /// Handles the pending calls on the current thread instead of waking the database thread. This happens only if the
-    /// idle database thread has lent out the database and there are only a few calls, all of them short. The caller
-    /// must not hold any locks.
+    /// Handles the pending calls on the current thread instead of waking the database thread. Does nothing unless the
+    /// database thread is idle and has allowed this (see `lend`), and there are only a few calls, all of them short.
+    /// The caller must not hold any locks.
     pub fn answer_here(&self) {
         let mut queue = lock(&self.queue);
         if !self.is_for_wire(&queue) {

@@ -9,7 +9,8 @@ pub struct Options {
     pub highest_file: i32,
     /// The maximum size of a client message in bytes.
     pub message_bytes: usize,
-    /// The maximum `limit` for which a Range request that lists several keys is passed to Python as a tuple.
+    /// The largest `limit` that a multi-key Range request can have and still be decoded in Rust and passed to Python as
+    /// a tuple.
     pub longest_range: i64,
     /// The maximum number of open streams per connection (`SETTINGS_MAX_CONCURRENT_STREAMS`).
     pub streams: u32,

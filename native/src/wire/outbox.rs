@@ -71,8 +71,8 @@ impl Outbox {
         self.journal.wake();
     }
 
-    /// Sends `outputs` once all writes up to submission `after` are durable, or immediately if `after` is 0. Non-zero
-    /// values of `after` must not decrease between calls.
+    /// Sends `outputs` once the journal has made all writes durable up to the sequence number `after`. If `after` is 0,
+    /// they are sent without waiting. Other values of `after` must not decrease between calls.
     pub fn send(&self, after: u64, outputs: Vec<Output>) {
         lock(&self.batches).push(Batch {
             after,
@@ -94,9 +94,11 @@ impl Outbox {
         self.journal.has_failed()
     }
 
-    /// Returns the batches that are ready to send: first the batches that need not wait, then the batches whose writes
-    /// have become durable, each in their original order. Batches that are still waiting for the journal remain in
+    /// Returns the batches that are ready to send, and keeps the batches that are still waiting for the journal in
     /// `held`.
+    ///
+    /// Batches that do not depend on a write come first, followed by the batches whose writes are now durable. The
+    /// original order is preserved within each group.
     pub fn released(&self, held: &mut VecDeque<Batch>) -> Vec<Batch> {
         let mut released = Vec::new();
         for batch in std::mem::take(&mut *lock(&self.batches)) {

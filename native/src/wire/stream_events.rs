@@ -36,8 +36,9 @@ pub fn open(
     stream
 }
 
-/// Wraps a stream event for the inbox. Returns `None` if the request handler has already closed the stream, or if it is
-/// a reflection stream, whose events are sent as notifications instead.
+/// Prepares a stream event for the request handler's queue (the inbox). Returns `None` if the handler has already
+/// closed the stream. Events on a gRPC reflection stream are sent to Python as notifications instead, and also return
+/// `None`.
 pub fn event(
     shared: &Shared,
     stream: &Arc<Stream>,
@@ -70,8 +71,8 @@ pub fn cancel(shared: &Shared, stream: &Arc<Stream>) -> Option<Incoming> {
 /// Switches a stream to pull mode, in which Python produces messages on demand and the request handler receives no
 /// further events. Returns `None` if the stream is already closed.
 pub fn produce(shared: &Shared, number: u64) -> Option<Arc<Stream>> {
-    // `close` first removes the stream and then checks `is_produced`. Hold the lock so that it cannot remove the stream
-    // before the flag is set.
+    // Hold the lock until the pull mode flag is set. Otherwise, `close` could remove the stream and check the flag in
+    // between, and Python would not be notified.
     let streams = lock(&shared.streams);
     let stream = streams.get(&number).filter(|stream| !stream.is_done())?;
     stream.set_done();

@@ -30,8 +30,8 @@ from backstay.runtime.clock import Clock
 CLOCK_TOLERANCE_SECONDS = 60.0
 LOCK_SECONDS = 2
 REQUESTS_UNDER_LOCK = 10
-"""The number of requests that must be able to complete while the test object is locked, each on a new connection. This
-determines the duration of the lock.
+"""Determines how long the test object is locked: the lock must last long enough for this many requests, each on a new
+connection.
 """
 NAME_PREFIX = "backstay-probe-"
 
@@ -181,8 +181,8 @@ def _locks(store: BlobStore, name: str, clock: Clock, offset: float, slowest: fl
     known = store.features().locks
     if known is not Answer.UNKNOWN:
         return known
-    # The first lock request may have to load a client library, which can take longer than the test lock lasts. Any
-    # error occurs again below.
+    # Send a warm-up request, because the first lock request may have to load a client library, which can take longer
+    # than the test lock lasts. Errors can be ignored here because the real request below would fail too.
     with suppress(errors.BackstayError):
         store.locked_until(name)
     seconds = LOCK_SECONDS + REQUESTS_UNDER_LOCK * slowest

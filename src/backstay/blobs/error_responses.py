@@ -65,7 +65,7 @@ def refusal(problem: Exception, service: ServiceCodes, asked: Asked) -> errors.B
         return errors.StorageAbsent(what, where=where, next_step=next_step)
     if code in service.taken or (code in service.locked and asked.writing):
         return taken
-    # Azure deletes blobs in batches, and only the HTTP status of an error within a batch is reported.
+    # On Azure, deletions are sent as batch requests. An error inside a batch has only an HTTP status and no error code.
     in_batch = _IN_BATCH.search(text) is not None
     if code in service.locked or (in_batch and status in (_CONFLICT, 412)):
         return errors.BlobLocked(asked.what, where=where, why=why)

@@ -77,7 +77,7 @@ class Features:
     reads_at_once: int = 1
     """The number of small reads to perform concurrently. Values above 1 speed up remote storage."""
     lists_whole_folders: bool = False
-    """Whether a listing always reads the entire directory, even when it starts partway through, as on file systems."""
+    """Whether listing part of a directory requires reading the entire directory, as it does on a file system."""
     clock_offset_seconds: float | None = None
     """The number of seconds by which the storage's clock is ahead of this host's clock, or None if it was not measured."""
 
@@ -324,11 +324,11 @@ def read_all(store: BlobStore, name: str, *, limit_bytes: int) -> bytes:
 
 
 def is_in_finished_folder(blob: Blob) -> bool:
-    """Check whether the directory of a deleted blob may be removed if it is now empty. Empty directories would
-    otherwise accumulate daily and slow down listings.
+    """Check whether a deleted blob's directory may be removed once it is empty. Empty directories would otherwise
+    accumulate daily and slow down listings.
 
-    A directory is kept if it is at the top level or if the deleted blob was written within the last day, because a
-    concurrent writer may be about to create a file in it.
+    The directory must stay if another process may be about to write to it. This is assumed for top-level directories,
+    and if the deleted blob was less than a day old.
     """
     return blob.name.count("/") > 1 and datetime.now(UTC) - blob.modified > timedelta(days=1)
 

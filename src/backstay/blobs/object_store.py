@@ -53,7 +53,8 @@ PART_ATTEMPTS = 4
 READS_AT_ONCE = 16
 """The number of concurrent reads, chosen to saturate a link with 30 ms latency without overloading the server."""
 _CONNECT = timedelta(seconds=10)
-# This also limits the time to send one request body, and allows for 64 MiB at 0.6 Mbit/s.
+# The HTTP read timeout. It also limits the time to send one request body, so it is long enough to upload 64 MiB at 0.6
+# Mbit/s.
 _SILENCE = timedelta(minutes=15)
 _WHOLE = timedelta(hours=12)
 RESPONSE_SECONDS = 20.0
@@ -68,9 +69,11 @@ class ObjectBlobStore:
     """The base class for blob stores backed by a prefix in a bucket. Each driver supplies the bucket and its service's
     terminology and error codes.
 
-    `retrying_bucket` opens the same bucket with a client that retries requests. It is called only for multipart
-    uploads, because each new client loads all system CA certificates. `synced` is the value of
-    `Features.synced_on_return`, which only the service's operator can guarantee.
+    `retrying_bucket` opens the same bucket with a client that retries requests. Creating a client is slow because it
+    loads all system CA certificates, so this is done only for multipart uploads.
+
+    `synced` states whether a write is durable when the request returns (`Features.synced_on_return`). Only the
+    service's operator can guarantee this.
     """
 
     def __init__(
@@ -120,8 +123,8 @@ class ObjectBlobStore:
         return self._put_large(name, content, chain((beginning,), rest))
 
     def _put_large(self, name: str, content: Content, stream: Iterator[Bytes]) -> int:
-        """Upload `stream`, which yields the bytes of `content`, as a multipart upload. Subclasses may use `content` to
-        retry with different settings.
+        """Upload `stream` as a multipart upload. `content` is the source of the stream, and is passed so that a
+        subclass can read it again and retry with different settings.
         """
         return self._put_in_parts(name, self._path(name), stream)
 

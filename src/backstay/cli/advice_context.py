@@ -36,8 +36,8 @@ READING_ONE_COPY = _BEFORE_TYPE | {
     "check", "drill", "keys", "kit", "kube audit", "kube counts", "kube lost", "kube shell", "kube top", "kube tree",
     "recipient list", "recipient test", "restore", "restore-keys", "retention plan", "show", "verify",
 }  # fmt: skip
-"""The commands that read only the first configured repository if the user does not specify one. The `recipient`
-commands are listed although they also read the other repositories, because that is harmless.
+"""The commands that read only the first configured repository by default. The `recipient` commands actually read the
+other repositories too, but treating them like the rest is harmless.
 """
 USING_ALL_COPIES = frozenset(("backup", "hold list", "list"))
 
@@ -55,8 +55,8 @@ def keeping_options(ctx: click.Context) -> AbstractContextManager[None]:
 
 
 def caller_shell(ctx: click.Context, config: str, state_directory: str) -> Shell:
-    """Describe the shell from which the current command was run. Suggested commands can rely on its environment
-    variables unless sudo was used.
+    """Describe the user's shell, so that suggested commands will work when the user runs them there. They can rely on
+    the current environment variables, unless the current command was run with sudo.
     """
     environment = (ctx.find_object(Invocation) or Invocation()).environment
     shell = Shell(
@@ -79,16 +79,16 @@ def caller_shell(ctx: click.Context, config: str, state_directory: str) -> Shell
 
 
 def _owns_etcd(environment: Mapping[str, str]) -> bool:
-    """Check whether the current user runs their own etcd: the user has backed up a manually started etcd, and the host
-    has no system-wide backstay configuration.
+    """Check whether etcd appears to belong to the current user rather than to the system. This is assumed if the user
+    has backed up a manually started etcd and the host has no system-wide backstay configuration.
     """
     starts = StateDirectory(machine.state_directory(environment)).manual_starts
     return os.path.isdir(starts) and not os.path.exists(machine.system_configuration())
 
 
 def naming_subjects(ctx: click.Context) -> AbstractContextManager[None]:
-    """Return a context manager within which suggested commands refer to the current command's cluster, repository and
-    source. The command's option groups must already have been built.
+    """Return a context manager that makes backstay's suggested commands refer to the same cluster, repository and
+    source as the current command. Call this only after the command's option groups have been built.
     """
     typed = ctx.meta[TYPED]
     arguments = [parameter.name for parameter in ctx.command.params if isinstance(parameter, click.Argument)]
@@ -102,8 +102,8 @@ def naming_subjects(ctx: click.Context) -> AbstractContextManager[None]:
     path = _typed(typed, read)
     if os.path.isfile(path):
         subjects["file"] = path
-    # Use only a positional argument as the source. A command with --from reads several sources, so that option does
-    # not identify the source.
+    # Record the source only if it was a positional argument. A command that accepts --from reads several sources, so it
+    # is unclear which one a suggested command should use.
     if path and read in arguments:
         subjects["source"] = f"{path}@{at}" if (at := _typed(typed, "at")) else path
         if os.path.isdir(path):

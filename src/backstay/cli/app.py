@@ -60,10 +60,10 @@ def build_root(
 
 
 _interrupted_by: list[KeyboardInterrupt] = []
-"""Keeps the exception from the last Ctrl-C alive so that it is never freed.
+"""A reference to the exception from the last Ctrl-C, which prevents it from being garbage-collected.
 
-Its stack frames reference gRPC channels, whose destructors would wait forever for the interrupted call. `__main__`
-exits the process without running destructors.
+The exception's stack frames reference gRPC channels, whose destructors would wait forever for the interrupted call.
+`__main__` exits the process without running destructors.
 """
 
 

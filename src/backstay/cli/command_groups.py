@@ -313,8 +313,8 @@ class LazyGroup(click.Group):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         own, rest = split_line(self, ctx, args, options_by_name(self.get_params(ctx)))
         if rest[:1] == [HELP]:
-            # Turn `help COMMAND ...` into `COMMAND --help`. Drop the arguments from the first option or `--` onwards.
-            # Otherwise, --help could be parsed as a value, and the command would run instead of showing its help.
+            # Turn `help COMMAND ...` into `COMMAND --help`. Discard everything from the first option or `--` onwards,
+            # because --help could otherwise be parsed as a value and the command would actually run.
             return self.parse_args(ctx, [*takewhile(lambda word: not word.startswith("-"), rest[1:]), "--help"])
         try:
             return super().parse_args(ctx, [*for_click(_note_words(ctx, own)), *rest])

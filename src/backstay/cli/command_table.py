@@ -11,8 +11,8 @@ from enum import Enum
 
 
 class Section(Enum):
-    """The section headings of `backstay --help-all`, in display order. `KEY_VALUE` and the later members are used by
-    `backstay ctl --help`.
+    """The section headings in the help, in display order. `backstay --help-all` uses the headings before `KEY_VALUE`,
+    and `backstay ctl --help` uses the rest.
     """
 
     BACKUPS = "Backups"

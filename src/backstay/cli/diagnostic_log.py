@@ -41,8 +41,10 @@ class DiagnosticLog:
         return self._file.path
 
     def start(self, command: str, environment: Mapping[str, str], *, verbosity: int, as_json: bool) -> None:
-        """Start logging for `command`. At `verbosity` 1, stderr shows the detail messages, or all info-level records if
-        the format is JSON. At `verbosity` 2, it also shows debug records.
+        """Start logging for `command`. `verbosity` determines which log records are written to stderr:
+
+        * 1: additional details for the user, or all info-level records if the log format is JSON.
+        * 2: debug records as well as info-level records.
         """
         if self._command:  # Logging has already started if one command delegates to another.
             return

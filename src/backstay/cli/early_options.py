@@ -1,8 +1,9 @@
 """Supports options that precede the command name, as in `backstay --config FILE status` or
 `backstay kube -n shop get pods`.
 
-Whether an option takes a value depends on the command. Each word that could be a command name is therefore tried in
-turn, until the words before it parse as a complete list of options.
+The command name is hard to find in such a line, because whether an option takes a value depends on the command. Each
+word that could be a command name is therefore tried in turn, until the words before it are valid options for that
+command.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -24,10 +25,10 @@ class CommandGroup(Protocol):
 
 
 class Reading(NamedTuple):
-    """One possible interpretation of a command line.
+    """One possible way to split a command line into command names and arguments.
 
-    `names` is the sequence of command and subcommand names that selects `command`. For each of these names, `before`
-    contains the arguments that precede it. `after` contains the rest of the command line.
+    `names` contains the command and subcommand names that select `command`. `before` has one entry per name, with the
+    arguments that precede that name. `after` contains the arguments that follow the last name.
     """
 
     command: click.Command
@@ -51,8 +52,8 @@ def readings(group: CommandGroup, ctx: click.Context, line: Sequence[str]) -> It
 def split_line(
     group: CommandGroup, ctx: click.Context, line: Sequence[str], own: Mapping[str, click.Option]
 ) -> tuple[list[Word], list[str]]:
-    """Split `line` into the group's own leading options (listed in `own`) and the remaining words. Any leading options
-    that belong to the subcommand are moved after the subcommand's name.
+    """Separate the command group's own options (`own`) at the start of a command line from the rest of the line. If the
+    subcommand's options appear before its name, they are moved after the name.
     """
     leading, rest = _leading_options(line, own)
     if not any(isinstance(word, UnknownOption) or _is_output(word) for word in leading):

@@ -75,8 +75,9 @@ def _arguments(command: click.Command, words: Sequence[str]) -> list[str] | None
 
 
 def _is_source(ctx: click.Context, word: str) -> bool:
-    """Check whether `word` refers to a source of etcd keys. An ordinary directory does not count, because `/` is the
-    most common key prefix.
+    """Check whether `word` refers to a source of etcd data, such as a snapshot or repository, rather than to an etcd
+    key. An ordinary directory does not count as a source, because `/` is both a directory and the most common key
+    prefix.
     """
     location = word.partition("@")[0]
     if location == LIVE or "://" in word or os.path.isfile(word):

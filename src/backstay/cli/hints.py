@@ -159,9 +159,11 @@ def explain_source(problem: errors.BackstayError, ctx: click.Context, words: Seq
 
 
 def _origins(environment: Mapping[str, str], kind: errors.ErrorKind) -> Iterator[str]:
-    """Yield hints that tell the user where a rejected etcd or key management service credential came from: a saved
-    environment file or the command's own environment. Storage credentials are not covered, because storage errors
-    already include this information.
+    """Yield hints that show whether a rejected credential was read from a saved environment file or from the command's
+    environment.
+
+    This covers credentials for etcd and for key management services. Storage errors already state where their
+    credentials came from.
     """
     is_of_etcd = kind is errors.AuthenticationFailed.kind
     names = ("BACKSTAY_PASSWORD",) if is_of_etcd else (*CREDENTIALS["vault-transit"], "AWS_SECRET_ACCESS_KEY")

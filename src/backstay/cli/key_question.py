@@ -40,10 +40,10 @@ def ask_for_standard_input(options: Mapping[str, Any]) -> None:
 
 
 def with_typed_key(problem: errors.BackstayError, options: Mapping[str, Any]) -> dict[str, Any] | None:
-    """Prompt for a missing key and return `options` with the key added, or None if the command should fail with
-    `problem`.
+    """Prompt for a private key after a command failed because the key was missing or wrong. Return `options` with the
+    key added so that the command can be retried, or None if the original error should be reported.
 
-    Commands detect a missing key before making any changes, so they can safely be restarted.
+    Retrying is safe because commands detect a missing key before making any changes.
     """
     given = options.get("identity")
     if not isinstance(given, tuple) or options.get("yes") or not sys.stdin.isatty():

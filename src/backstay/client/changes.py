@@ -66,8 +66,8 @@ class Changes[AnyStr: (bytes, str)](Iterator[Change[AnyStr]]):
             self._buffer.cancel()
 
     def __del__(self) -> None:
-        """Signal the worker to cancel the watch. It cannot be cancelled here, because the garbage collector may run
-        while a connection lock is held.
+        """Ask the background worker to cancel the watch. Cancelling it directly is not safe, because the garbage
+        collector may call this method while a connection lock is held.
         """
         if self._buffer is not None:
             self._buffer.has_reader = False
@@ -83,8 +83,8 @@ class Changes[AnyStr: (bytes, str)](Iterator[Change[AnyStr]]):
 
 
 class _Buffer:
-    """A buffer of watch events. It starts with `events`, and a background worker appends the events from revision
-    `start` onwards. A single reader consumes them.
+    """A buffer of watch events for a single reader. A background worker fills it with the events from revision `start`
+    onwards. `events` is the buffer's initial content.
     """
 
     def __init__(

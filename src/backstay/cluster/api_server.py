@@ -42,8 +42,8 @@ def trusts(api_server: Installation, etcd: Installation) -> bool | None:
 
 
 def serves_kubernetes(etcd: Installation, found: EtcdHost, files: HostFiles) -> bool:
-    """Check whether this host's control plane uses `etcd`. The result is also true if the API server may reach it
-    through a proxy, or appears to be configured with a wrong address for it.
+    """Check whether this host's Kubernetes control plane uses the given etcd instance. This includes cases in which the
+    API server may connect through a proxy, or appears to have a wrong address for this instance.
     """
     try:
         api_server = read_api_server(found, files)

@@ -20,8 +20,8 @@ USUAL_PLACES = ("/usr/local/bin/etcd", "/usr/bin/etcd", "/opt/etcd/etcd", "/opt/
 ANSWER_SECONDS = 20.0
 EMBEDDED_SERVER = "backstay's embedded server"
 _LOG_BYTES, _LOG_LINES, _LOG_CHARACTERS = 65_536, 20, 4000
-"""The number of bytes that `log_tail` reads from the end of a log, and the maximum number of lines and characters that
-it returns.
+"""The limits for `log_tail`: the number of bytes that it reads from the end of a log, and the numbers of lines and
+characters that it returns.
 """
 
 HOW_TO_GET_ETCD = (
@@ -59,10 +59,11 @@ class EtcdProgram:
 
 
 def find_etcd(named: Path | None, search_path: str, also: Iterable[Path] = ()) -> EtcdProgram | None:
-    """Return the etcd binary at `named`, or else the first working one in `search_path` (formatted like $PATH), `also`
-    or the standard locations.
+    """Find an etcd binary that runs on this machine, or return None.
 
-    Return None if no binary is found. Raise `EtcdProgramMissing` only if `named` is given and cannot be run.
+    If the path `named` is given, only that binary is tried, and `EtcdProgramMissing` is raised if it cannot be run.
+    Otherwise, the search order is `search_path` (formatted like $PATH), the paths in `also` and then the standard
+    locations.
     """
     if named is not None:
         program = probe(named)

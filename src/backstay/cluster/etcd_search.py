@@ -112,8 +112,8 @@ def etcd_images(host: Host) -> dict[str, Path | None]:
 
 
 def find_again(host: Host, program: EtcdProgram) -> EtcdProgram | None:
-    """Return `program`, which may have been found by an earlier process, or another etcd binary on `host` if it no
-    longer exists.
+    """Check that an etcd binary found earlier, possibly by another process, is still usable and return it. If it is
+    not, search `host` for another etcd binary.
     """
     return (None if is_stale(program.path) else probe(program.path)) or find_etcd_on(host, None, "")
 

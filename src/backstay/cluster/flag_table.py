@@ -129,8 +129,8 @@ def minor_of(release: str) -> Minor | None:
 
 
 def missing_in(release: str, typed: Iterable[str]) -> Iterator[tuple[str, str]]:
-    """Yield each of the given flags (`typed`) that the etcd version `release` does not support, together with the
-    reason: the flag had already been removed, or was added in a later version.
+    """Yield a (flag, reason) pair for each flag in `typed` that this etcd release does not support, either because the
+    flag has been removed or because it was added in a later release.
     """
     minor = minor_of(release)
     if minor is None:

@@ -115,8 +115,8 @@ def mistakes(etcd: Installation, addresses: frozenset[str]) -> Iterator[Mistake]
 
 
 def advertised_here(flags: Mapping[str, str], name: str, addresses: frozenset[str]) -> str:
-    """Return an address of this host that etcd advertises for the listen flag `name`, or an empty string if there is
-    none. The address is taken from the corresponding advertise flag.
+    """Return a local address from the advertise flag that corresponds to the listen flag `name`. Return an empty string
+    if none of the advertised addresses belongs to this host.
     """
     hosts = map(host_of, urls_of(flags, _ADVERTISED_AS.get(name, "")))
     return next((host for host in hosts if host in addresses or is_loopback(host)), "")
@@ -140,7 +140,8 @@ def in_membership(etcd: Installation, addresses: frozenset[str]) -> Mistake | No
         return Mistake(
             f"--initial-cluster uses the name {name} for {len(own)} members, but member names must be unique"
         )
-    # Host names are resolved by etcd and cannot be compared here, because two names may have the same address.
+    # Host names cannot be compared as text, because etcd resolves them and two different names may have the same
+    # address.
     has_names = not all(map(_can_listen_at, own))
     if _numeric(own) == _numeric(advertised) or (has_names and DEFAULT_PEER_URL not in advertised):
         return None

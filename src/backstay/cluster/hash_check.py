@@ -74,8 +74,8 @@ def agreed(
 
 
 def _answers(clients: Mapping[str, Client], promise: HashPromise | None) -> dict[str, HashPromise]:
-    """Return each member's HashKV. The hashes are requested at the revision of the expected hash, `promise`, or at the
-    latest revision if `promise` is None.
+    """Return each member's HashKV. The hashes are computed at the same revision as the expected hash (`promise`), or at
+    the latest revision if there is no expected hash.
     """
     revision = promise.revision if promise is not None else _newest(next(iter(clients.values())))
     return {name: _hash(client, revision) for name, client in clients.items()}
@@ -86,10 +86,11 @@ def _newest(client: Client) -> Revision:
 
 
 def _hash(client: Client, revision: Revision) -> HashPromise:
-    """Return the member's HashKV at `revision`, or at the latest revision if the member reports `revision` as
-    compacted.
+    """Return the member's HashKV at `revision`. If the member reports that revision as compacted, use the latest
+    revision instead.
 
-    Some etcd releases reject the compact revision itself. After a restore, that is also the latest revision.
+    This fallback is needed after a restore, when the compact revision equals the latest revision. Some etcd releases
+    reject a request that specifies the compact revision explicitly.
     """
     with contextlib.suppress(errors.RevisionCompacted):
         return HashPromise(revision, client.maintenance.hash_kv(revision).hash)

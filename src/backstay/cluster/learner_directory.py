@@ -3,13 +3,14 @@
     DIR/member/snap/     empty
     DIR/member/wal/      CRC, metadata with both IDs, and a snapshot record at index 0 and term 0
 
-etcd writes the same records when it joins a cluster. If they already exist, etcd behaves as if its first start had been
-interrupted: it does not query the other members, and the leader sends it all data. It therefore ignores
---initial-cluster and the related state and token flags even on the first start. `recover` writes these records in
-advance, which has two advantages (measured with etcd 3.5.35, 3.6.16 and 3.7.3):
+etcd writes the same records when it joins a cluster. If the records already exist, etcd behaves as if its first start
+had been interrupted. It ignores --initial-cluster and the related state and token flags, does not query the other
+members, and receives all data from the leader.
 
-* The manifest can be protected against bootstrapping a new cluster (see `host.bootstrap_guard_manifest`) before the
-  first start, so etcd does not need a restart.
+`recover` writes these records in advance, which has two advantages (measured with etcd 3.5.35, 3.6.16 and 3.7.3):
+
+* The manifest change that prevents etcd from bootstrapping a new cluster (see `host.bootstrap_guard_manifest`) can be
+  made before the first start, which saves a restart.
 * The member accepts requests immediately instead of after a seven-second delay.
 """
 

@@ -78,12 +78,12 @@ class Membership:
         check: Callable[[], object] = lambda: None,
         has_copied: Callable[[], object] = lambda: None,
     ) -> None:
-        """Promote the learner at `peer_urls` to a voting member. Raise the error type in `self.refusal` if the
+        """Promote the learner at `peer_urls` to a voting member. Raise an error (of type `self.refusal`) if the
         promotion keeps failing or the learner has been removed.
 
-        `check` is called before each attempt and may raise an error to abort. `has_copied` returns the replication
-        progress. Replicating a large database can take longer than the usual timeout (`CHANGE_SECONDS`), so attempts
-        continue as long as that progress keeps changing.
+        Replicating a large database can take longer than the usual timeout (`CHANGE_SECONDS`), so the attempts continue
+        as long as replication makes progress. The callback `has_copied` reports that progress. The callback `check`
+        runs before each attempt and can abort the promotion by raising an error.
         """
 
         def try_it() -> None:
@@ -123,9 +123,9 @@ class Membership:
     def append_entry(self) -> bool:
         """Append a no-op entry to the Raft log. Return False if the cluster does not currently accept it.
 
-        A member that has received a snapshot from the leader keeps its old applied index until the next entry arrives.
-        If that index is more than 5,000 entries behind, the member cannot publish its attributes to the cluster, so it
-        does not accept clients. An idle cluster would never produce that next entry.
+        This unblocks a member that has just received a snapshot from the leader. Such a member keeps its old applied
+        index until the next entry arrives, which never happens in an idle cluster. If that index is more than 5,000
+        entries behind, the member cannot publish its attributes to the cluster and therefore does not accept clients.
         """
         try:
             # Listing alarms goes through the Raft log and works even while an alarm is active.
@@ -135,8 +135,7 @@ class Membership:
         return True
 
     def settle(self) -> None:
-        """Append two entries to the Raft log without changing any keys, so that members persist the fact that earlier
-        entries are committed.
+        """Make the members persist their commit index by appending two Raft entries that do not change any keys.
 
         Otherwise, a power failure could undo the last membership change on a member, and the restarted members might
         fail to elect a leader.
@@ -153,11 +152,11 @@ class Membership:
         what: str,
         moves: Callable[[], object] = lambda: None,
     ) -> None:
-        """Attempt a membership change by calling `do` repeatedly until `is_done` returns True.
+        """Retry a membership change until it takes effect. The callback `do` requests the change, `is_done` checks for
+        it, and `moves` returns a measure of progress.
 
-        `moves` returns a measure of progress, and the attempts continue as long as that value changes. If etcd keeps
-        rejecting the change and there is no more progress, raise an error of type `refusal`. Errors that are not
-        retryable are raised immediately.
+        The timeout is extended as long as there is progress. When it expires, an error of type `self.refusal` is
+        raised. Errors that are not retryable are raised immediately.
         """
         why = "etcd accepted the change, but its member list does not reflect it"
         while True:

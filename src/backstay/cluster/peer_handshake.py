@@ -18,7 +18,9 @@ _OF_CERTIFICATE = (9, 10, 62, 64)
 IP address.
 """
 _OF_AUTHORITY = (2, 7, 18, 19, 20, 21)
-"""OpenSSL's verification codes for an unknown CA. Other codes are ignored because etcd may not enforce those rules."""
+"""OpenSSL's verification error codes for an unknown CA. Codes that are not listed here or in `_OF_CERTIFICATE` are
+ignored, because etcd may accept a certificate that OpenSSL rejects.
+"""
 
 
 class Fault(Enum):

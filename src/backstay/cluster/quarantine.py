@@ -94,11 +94,10 @@ def quarantined(
 
 
 def _error_of_exit(status: int, log_path: Path, etcd: str, data_dir: Path) -> BackstayError:
-    """Return the error for an etcd that exited with `status`. The data is considered bad only if etcd itself rejected
-    it.
+    """Return the error to raise for an etcd that exited with `status`.
 
-    Such a rejection halts the deletion of old backups and directs users to another backup, so a resource shortage on
-    this host must never be reported as one.
+    The error blames the data only if etcd itself rejected it. Reporting bad data stops old backups from being deleted
+    and directs users to another backup, so a resource shortage on this host must never be reported that way.
     """
     last_words = log_tail(log_path)
     if status in (KILLED, -signal.SIGKILL):  # backstay asks the kernel's OOM killer to target this etcd first.

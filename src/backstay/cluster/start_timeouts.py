@@ -53,10 +53,9 @@ def newest_write(directory: Path) -> int:
 
 
 def lasts(is_so: Callable[[], bool], clock: Clock, seconds: float | None = None) -> bool:
-    """Check whether the condition `is_so` stays true for a whole period of `seconds`, which defaults to
-    `LASTING_SECONDS`.
+    """Check whether a condition stays true for the given number of seconds (by default, `LASTING_SECONDS`).
 
-    A single check is not enough, because even a crash-looping etcd is briefly running after each restart.
+    A single check is not enough, because even a crash-looping etcd runs briefly after each restart.
     """
     return not wait_until(lambda: not is_so(), clock, timeout=seconds or LASTING_SECONDS, interval=_CHECK_SECONDS)
 
@@ -71,7 +70,5 @@ def between_starts[T](read: Callable[[], T], clock: Clock) -> T:
 
 
 def after_election[T](ask: Callable[[], T], clock: Clock) -> T:
-    """Call the function `ask`, which makes a request that requires quorum, and retry it while the members are electing
-    a new leader.
-    """
+    """Make a request that requires quorum by calling `ask`, and retry it while the members are electing a new leader."""
     return retry(ask, clock, on=WITHOUT_LEADER, timeout=ELECTION_SECONDS, interval=_POLL_SECONDS)

@@ -77,8 +77,8 @@ def instead_of(path: KeyPath, key: str, keys: Mapping[str, Collection[str]]) -> 
 
 
 def _source_of_secret(section: str, key: str) -> str:
-    """Explain where backstay reads this kind of secret from. The hint deliberately does not suggest
-    BACKSTAY_PASSPHRASE, because setting that variable stops `run` from taking backups.
+    """Return a hint that explains where backstay reads this kind of secret from. The hint deliberately does not suggest
+    BACKSTAY_PASSPHRASE, because `backstay run` does not take backups when that variable is set.
     """
     if section == "repositories" and "pass" in key:
         return "`backstay run` does not need a passphrase, and reads SFTP passwords from the environment"

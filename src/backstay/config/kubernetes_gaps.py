@@ -12,14 +12,14 @@ _LAYOUTS_BY_DIRECTORY = {
     "/var/lib/k0s": "k0s",
     "/system/secrets": "",
 }
-"""The name of the control-plane file layout for each directory in which a Kubernetes distribution keeps etcd's
-certificates. The name is empty for Talos, which has no layout.
+"""Maps each Kubernetes distribution's etcd certificate directory to the name of its layout, which is a predefined set
+of control-plane files to back up. Talos has no layout, so its entry is empty.
 """
 
 
 def kubernetes_gaps(cluster: Cluster) -> list[str]:
-    """Return a warning if a Kubernetes cluster's control-plane files are neither backed up nor stored elsewhere, and
-    another if changes between backups are not archived.
+    """Return warnings about what a Kubernetes cluster's backups do not cover: the control-plane files, unless they are
+    stored elsewhere, and the changes made between backups.
     """
     files = [file for file in (cluster.cacert, cluster.cert) if file is not None]
     layouts = [

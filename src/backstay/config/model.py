@@ -79,8 +79,8 @@ class Cluster:
     keys_elsewhere: bool = field(default=False, metadata=setting(values.flag))
     """Whether the operator stores the cluster's certificates and keys separately from the backups."""
     given_up: tuple[str, ...] = field(default=(), metadata=setting(values.given_up))
-    """The losses that the operator has accepted: etcd keys whose values cannot be decrypted, and files that are missing
-    from the backups.
+    """The data that the operator has acknowledged as lost: etcd keys whose values cannot be decrypted, and files that
+    are missing from the backups.
     """
     watch: bool = field(default=True, metadata=setting(values.flag))
     """Whether `backstay run` also monitors etcd's health."""

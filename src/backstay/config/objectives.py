@@ -98,7 +98,9 @@ def _system(where: Location) -> str:
 
 
 def unkept_changes(cluster: Cluster) -> str:
-    """Return a warning about the data at risk if `keep_changes` cannot take effect for `cluster`, or an empty string otherwise."""
+    """Return a warning if `keep_changes` is set but has no effect because the cluster is backed up only to plain files.
+    Otherwise, return an empty string.
+    """
     if cluster.keep_changes is None or cluster.tier.archived_for is not None:
         return ""
     return (

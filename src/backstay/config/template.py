@@ -19,11 +19,11 @@ type Value = str | Sequence[str]
 
 @dataclass(frozen=True, slots=True)
 class ClusterSettings:
-    """The settings for generating a cluster's configuration. `repositories` maps names to locations, and `companions`
-    lists control-plane file layouts.
+    """The settings from which a cluster's configuration is generated. `repositories` maps names to locations, and
+    `companions` names the sets of control-plane files to back up.
 
-    `changes` holds overrides for `tier`. If there are any, a custom tier is generated; otherwise `tier` is used
-    directly.
+    `changes` overrides individual settings of the backup policy named in `tier`. If it is not empty, a custom tier is
+    generated.
     """
 
     cluster: str

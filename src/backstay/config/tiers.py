@@ -28,8 +28,8 @@ TIER_SETTINGS = {
     "keep": Setting(values.kept),
     **dict.fromkeys(COUNTS, Setting(values.count)),
 }
-"""The settings of a tier table. They are not declared as dataclass fields because several of them combine into a single
-`Tier` attribute.
+"""The settings allowed in a `[tiers.NAME]` table. They are listed here rather than declared as dataclass fields,
+because several settings are combined into a single `Tier` attribute.
 """
 _USUAL_RTO = BUILT_IN["development"].rto
 

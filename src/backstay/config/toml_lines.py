@@ -94,8 +94,8 @@ def _after_blank(text: str, position: int) -> int:
 
 
 def _end_of_value(text: str, position: int) -> tuple[int, list[int]]:
-    """Return the offset of the newline that ends a value (or of the end of the text), and the start offsets of its
-    elements if it is a list.
+    """Scan a TOML value and return the offset at which its last line ends. Also return the start offset of each element
+    if the value is a list.
     """
     position = _after_blank(text, position)
     is_list = text.startswith("[", position)

@@ -223,8 +223,8 @@ def location(value: object) -> str:
         or_bucket = f', or "s3://{written}" if it is a bucket' if _BUCKET.fullmatch(written) else ""
         raise Wrong(_why_relative(written), "an absolute path", _as_absolute(written, "/srv") + or_bucket)
     if where.scheme == "sftp":
-        # Do not check the path for unexpanded environment variables, because only the SFTP server can determine whether
-        # a directory with that name exists.
+        # Skip the check for unexpanded environment variables. That check accepts a path that already exists, and only
+        # the SFTP server can determine whether this path exists.
         return written
     return _without_variable(written, where.path if where.scheme == "file" else "")
 
@@ -316,11 +316,11 @@ def pushgateway(value: object) -> str:
 
 
 def _without_variable(written: str, checked: str) -> str:
-    """Return the configured value unchanged, or raise `Wrong` if it contains a variable. backstay does not expand
-    variables, so backups would be written to a path with that literal name.
+    """Raise `Wrong` if a configured value contains an environment variable, and otherwise return it unchanged. backstay
+    does not expand variables, so backups would be written to a path with that literal name.
 
-    Such a value is still accepted if the literal path (`checked`) already exists, because earlier backstay versions may
-    have stored backups and signing keys there.
+    As an exception, the value is accepted if that literal path (`checked`) already exists, because earlier backstay
+    versions may have stored backups and signing keys there.
     """
     if (found := _VARIABLE.search(written)) and not os.path.exists(checked):
         problem = f"{shown(written)} contains a variable (`{found[0]}`), but backstay does not expand variables"

@@ -1,13 +1,14 @@
-"""Authorises console requests by checking the host, the method and the cookie set by the link printed in the terminal.
+"""Authorises console requests by checking the Host header, the HTTP method and a session cookie. The user obtains the
+cookie by opening the login link that is printed in the terminal.
 
     GET /?token=kX3...      single-use link: sets the cookie and redirects to the same URL without the token
     GET /shop               returns the page if the cookie is present, otherwise 403 with a short message
 
-Browsers send cookies to every port on a host, so the cookie is set only for a random subdomain of `localhost` that
-other local servers do not know.
+Browsers send a cookie to every port on a host. To keep the cookie from other local servers, the console uses a random
+subdomain of `localhost` that those servers do not know.
 
-The Host header is checked to prevent DNS rebinding. Because the cookie is `SameSite=Strict`, it is not sent when the
-user follows a link from another site; the user then sees a page with a button that reopens the same URL.
+The Host header is checked to prevent DNS rebinding. The cookie is `SameSite=Strict`, so the browser does not send it
+when the user follows a link from another site. In that case, the console shows a button that reopens the same URL.
 """
 
 import re
@@ -69,11 +70,11 @@ class Guard:
         return None
 
     def admission(self, request: Request) -> Response | None:
-        """Handle a login link. Return a redirect if the link's token is valid or the visitor already has the cookie,
-        and None for any other request.
+        """Handle a login link. Return a redirect if the link's token is valid or the visitor is already logged in.
+        Return None for any other request.
 
-        A valid token sets the cookie, but only on the console's own host name. A request for another host name is
-        redirected there first.
+        The session cookie is set only on the console's own host name, so a valid link with a different host name is
+        first redirected to that name.
         """
         given = request.query.get(TOKEN)
         if given is None:

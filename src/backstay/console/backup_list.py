@@ -26,8 +26,8 @@ class Backup:
     id: str
     time: datetime
     at: str
-    """The value that selects this backup in URLs and commands. This is normally its time, but its ID is used if another
-    backup has the same time or if the catalogue is corrupt.
+    """The value that selects this backup in URLs and commands. This is normally the backup's timestamp. The ID is used
+    instead if another backup has the same timestamp or if the list of backups is corrupt.
     """
     revision: int | None
     keys: int | None

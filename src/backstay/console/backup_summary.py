@@ -65,10 +65,10 @@ class Drop(NamedTuple):
     keys: int
 
     def lowest_point(self, backups: Sequence[Backup]) -> Backup:
-        """Return the backup with the fewest keys since the key count dropped. If there is a tie, return the latest.
+        """Return the backup with the fewest keys since the key count dropped, preferring the latest if there is a tie.
 
-        This need not be the first backup after the drop, because a deletion can span several backups. It need not be
-        the newest either, because a restore may have undone the deletion.
+        The first backup after the drop may not have the fewest keys, because a deletion can continue across several
+        backups. The newest backup may not either, because the keys may have been restored since.
         """
         since = [backup for backup in backups[backups.index(self.after) :] if backup.keys is not None]
         return min(reversed(since), key=lambda backup: backup.keys or 0)
@@ -147,8 +147,8 @@ def largest_drop(backups: Sequence[Backup], now: datetime, within: timedelta = t
 
 
 def is_only_newest_readable(backups: Sequence[Backup]) -> bool:
-    """Check whether the latest backup can be decrypted but the previous one cannot. The two backups cannot be compared
-    in that case, so the latest one can be compared only with the running etcd.
+    """Check whether the latest backup can be decrypted but the previous one cannot. If so, the latest backup has to be
+    compared with the running etcd instead of with the previous backup.
     """
     return len(backups) > 1 and backups[-2].keys is None and backups[-1].keys is not None
 

@@ -66,7 +66,7 @@ class Ruler(NamedTuple):
     span: tuple[str, str] | None
     """The position and width of the range between two markers, or None if there is only one marker."""
     time: datetime | None = None
-    """The approximate time at which the displayed revision was current, if the selected point has no timestamp of its own."""
+    """The estimated time of the displayed revision. It is used when no timestamp was recorded for that revision."""
 
 
 class Scale(NamedTuple):

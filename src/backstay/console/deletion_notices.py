@@ -29,9 +29,9 @@ def reaches_etcd(site: Site, dataset: Dataset) -> bool:
 
 
 def last_incident(visit: Visit, present: State, *, is_running: bool) -> Incident:
-    """Find the most recent incident in which objects were deleted, in the same way as `kube lost`.
+    """Find the most recent incident in which objects were deleted, as `kube lost` does.
 
-    A recently cached result is reused if the cluster's current state (`present`) has not changed. Read errors are
+    The result is cached for a short time, and is recomputed if the cluster's current state changes. Read errors are
     propagated.
     """
     site = visit.site
@@ -44,11 +44,12 @@ def last_incident(visit: Visit, present: State, *, is_running: bool) -> Incident
 def archived_deletions(
     visit: Visit, present: State, listed: Sequence[ListedDeletion], first: Moment, last: Moment
 ) -> list[Notice]:
-    """Search the backups for deleted objects that a comparison of `first` with the current state `last` does not show,
-    and return notices for them.
+    """Return notices about deletions that the current comparison does not show. Comparing two points in time misses
+    objects that were deleted earlier, or that were both created and deleted in between, so this function searches the
+    backups for them.
 
-    The search can take minutes, so it runs only if the request has the `search` parameter. Without that parameter, the
-    result is at most one notice, with a link that starts the search.
+    The search can take minutes, so it runs only if the URL has the `search` parameter. Otherwise, the result is at most
+    one notice, with a link that starts the search.
     """
     if not visit.given("search"):
         status = visit.site.status_of(visit.dataset)

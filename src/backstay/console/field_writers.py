@@ -1,7 +1,7 @@
-"""Finds the field managers that wrote the changed fields of a Kubernetes object.
+"""Finds the field managers that changed a Kubernetes object between two of its versions.
 
-It is not enough to look for new entries in `metadata.managedFields`. The two versions are often several writes apart,
-so those entries can include controllers that only updated the status afterwards.
+It is not enough to look for new entries in `metadata.managedFields`. The versions are often several writes apart, so
+the new entries can include controllers that only updated the status afterwards.
 """
 
 import json
@@ -66,8 +66,8 @@ def _contains(outer: str, inner: str) -> bool:
 
 
 def _changed_paths(owned: JsonObject, before: Any, after: Any, path: tuple[str, ...]) -> Iterator[str]:
-    """Yield the path of each field that differs between `before` and `after` and is listed in `owned`, a field set from
-    `managedFields`. The paths do not identify individual list elements.
+    """Yield the paths of the changed fields that belong to one field manager. `owned` is that manager's field set from
+    `managedFields`. The paths do not include list indices.
     """
     if before == after:
         return

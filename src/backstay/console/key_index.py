@@ -60,10 +60,11 @@ class Index:
             first = end
 
     def _end_of_folder(self, directory: bytes, first: int, keys: Sequence[bytes]) -> int:
-        """Return the end of the run of rows, starting at `first`, whose keys are directly inside `directory`. The end
-        is exclusive.
+        """Return the exclusive end of the block of consecutive rows that starts at `first` and contains only direct
+        children of `directory`.
 
-        All such keys have the same number of slashes, so a whole block of rows can be checked by counting its slashes.
+        All direct children have the same number of slashes, so many rows can be checked at once by counting the slashes
+        in them.
         """
         slashes, ends, end, step = directory.count(b"/"), self._ends, first + 1, 1
         while step:
@@ -91,8 +92,8 @@ class Index:
         return index if index < len(self) and self.key(index) == key else None
 
     def revision_before(self, writes: int) -> int:
-        """Return the highest mod revision that remains after skipping the most recently modified keys. `writes` is the
-        number of keys to skip. Returns 0 if no keys remain.
+        """Return the revision that is roughly `writes` writes in the past. This is the highest mod revision after
+        ignoring that many of the most recently modified keys, or 0 if no keys remain.
         """
         return heapq.nlargest(writes + 1, self.revisions)[-1] if len(self) > writes else 0
 

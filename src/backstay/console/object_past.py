@@ -14,8 +14,8 @@ from backstay.kube.objects.revision_times import Moments, moments_around
 
 
 class ObjectPast(NamedTuple):
-    """The version history of an object, oldest first. `holding` takes the revision of a version and returns a point in
-    time at which that version can be read.
+    """The version history of an object, oldest first. `holding` is a function that maps a version's revision to a point
+    in time at which that version can be read.
     """
 
     versions: Sequence[KeptVersion]

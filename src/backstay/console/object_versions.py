@@ -27,10 +27,8 @@ _QUIET = ("status", "metadata.generation", "metadata.resourceVersion")
 
 
 type Link = Callable[[int, int, bool], str]
-"""A function that builds a URL. Its arguments are a revision, an earlier revision, and whether the page should show the
-object's status.
-
-If the earlier revision is not 0, the page shows the diff between the two revisions.
+"""A function that builds the URL of an object version. Its arguments are the version's revision, an earlier revision to
+diff against (0 for no diff), and whether to show the object's status.
 """
 
 
@@ -134,7 +132,8 @@ def field_of(path: str, before: Any, after: Any) -> Field:
     old, new = _text(before), _text(after)
     is_whole = not old or not new or old.startswith(_HIDDEN)
     begin, gone, come, end = ("", old, new, "") if is_whole else parts(old, new)
-    # Shorten a long common prefix, so that a word such as a digest still shows a difference near its end.
+    # If two long words, such as digests, differ only near the end, shorten their common prefix so that the difference
+    # remains visible.
     if (same := common_length(gone, come)) > _LONGEST // 2:
         begin = gone[:same]
         gone = gone[same:]

@@ -11,7 +11,9 @@ _UID = 7
 
 
 def peer_uid(peer: tuple[str, int], own: tuple[str, int]) -> int | None:
-    """Return the user ID of the IPv4 socket `peer` that is connected to `own`, or None if the kernel does not list it."""
+    """Return the ID of the local user who owns the client end of an IPv4 connection, or None if the kernel does not
+    list the socket. `peer` is the client's address, and `own` is the server's.
+    """
     try:
         lines = _SOCKETS.read_text(encoding="ascii").splitlines()[1:]
     except OSError:

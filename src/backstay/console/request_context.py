@@ -38,10 +38,10 @@ class RedirectRequired(Exception):
 
 
 class Moment(NamedTuple):
-    """A point in time selected by the user. `at` is the value for `--at`, and is empty if the source is not a
-    repository. It is `LIVE` for the running etcd in a comparison with another source.
+    """A point in time selected by the user.
 
-    A `revision` of 0 means the latest revision of the source or backup.
+    `at` is the value for `--at`. It is empty if the source is not a repository, and `LIVE` when the running etcd is
+    being compared with another source. A `revision` of 0 means the latest revision of the source or backup.
     """
 
     at: str = ""
@@ -144,8 +144,8 @@ class Visit:
 
     @cached_property
     def newest(self) -> Moment:
-        """The newest restore point, which is what commands read when `--at` is not given. If recent changes may be
-        missing from this restore point, a warning is added to the page.
+        """The newest restore point, which commands use when `--at` is not given. A warning is added to the page if the
+        restore point may be missing recent changes.
         """
         if not self.dataset.is_repository:
             return Moment()
@@ -206,9 +206,8 @@ class Visit:
         return self._dated(Moment(backup.at, int(found[2]), backup))
 
     def moment_with(self, revision: int) -> Moment:
-        """Return the point in time at which to display `revision`. Its data is read from the first backup at or after
-        that revision. If there is no such backup, for example because the source is a file, the result contains only
-        the revision.
+        """Return a point in time for viewing `revision`, based on the first backup taken at or after that revision. If
+        there is no such backup, for example because the source is a file, the result specifies only the revision.
         """
         backups = self.site.backups(self.dataset)
         found = next(
@@ -219,12 +218,12 @@ class Visit:
         )
 
     def moment_holding(self, versions: Sequence[int], compacted: int, revision: int) -> Moment:
-        """Return a restore point at which the version of a key written at `revision` can be read. `versions` lists the
-        revisions of all the key's versions, oldest first.
+        """Return a restore point at which a particular version of a key can be read. `revision` is the revision that
+        wrote this version, and `versions` lists the revisions of all versions of the key, oldest first.
 
-        Reading at `revision` itself can fail, because etcd may have compacted that revision before the key changed
-        again. A backup taken between this version and the next is therefore preferred. If there is no such backup, a
-        later revision is used.
+        etcd may have compacted `revision` while this version was still current, so reading at exactly that revision can
+        fail. This method therefore prefers a backup that was taken while the version was current, and otherwise falls
+        back to a later revision.
         """
         if not self.dataset.is_repository:
             return Moment("", max(revision, compacted))
@@ -389,8 +388,8 @@ class Visit:
 
     @property
     def permanent(self) -> str:
-        """A permalink to this page if the request implicitly refers to the latest state of a repository; otherwise an
-        empty string.
+        """A permalink that pins this page to the state that it currently shows. Empty unless the page shows a
+        repository and the URL does not specify a point in time.
         """
         is_newest = self.dataset.is_repository and not (self.given("at") or self.given("from"))
         return self.here(at=self.moment.at, rev=self.moment.revision) if is_newest else ""
@@ -468,8 +467,10 @@ class Visit:
         raise RedirectRequired(self._address_of(name, moment))
 
     def _in_history(self, name: str, wanted: str, moment: Moment, problem: errors.BackstayError | None) -> Moment:
-        """Redirect the browser to the revision that was current at the requested time, `wanted`. If etcd's revision
-        history does not cover that time, raise the given `problem`, or `PointNotFound` if there is none.
+        """Redirect the browser to the revision that was current at the time `wanted`.
+
+        If etcd's revision history does not cover that time, raise the error passed as `problem`, which defaults to
+        `PointNotFound`.
         """
         if problem is not None and moment.backup is None:
             raise problem

@@ -36,11 +36,13 @@ WITHOUT_NAMESPACE = "-"
 
 
 class Found(NamedTuple):
-    """The result of a search, as index rows with the best match first.
+    """The result of a search.
 
-    `counts` is the number of matches per kind and namespace; for a name search, it may include matches outside the
-    selected filters. For a value search, `places` contains the matching field path and value of each row. `deleted`
-    lists matching objects that no longer exist.
+    * `rows`: the matching rows of the key index, best match first.
+    * `counts`: the number of matches per kind and namespace. A name search may also count matches outside the selected
+      filters.
+    * `places`: for a value search, the field path and value that matched in each row.
+    * `deleted`: the matching objects that no longer exist.
     """
 
     rows: Sequence[int]
@@ -50,8 +52,8 @@ class Found(NamedTuple):
 
     @property
     def has_cells(self) -> bool:
-        """Whether any match is in a table cell rather than in an object field. Column titles are recognised by their
-        initial capital letter.
+        """Whether any match was found in a table column rather than in a field of the object. A match location that
+        starts with a capital letter is taken to be a column title.
         """
         return any(path[:1].isupper() for path, _ in (self.places or {}).values())
 
@@ -72,8 +74,8 @@ class Search(NamedTuple):
     def find(self, *, in_values: bool, with_deleted: bool) -> Found:
         """Return the objects that match the search query.
 
-        By default, object names are searched first. If no name matches, the search moves on to the objects' values and,
-        for a query without conditions, to deleted objects.
+        Object names are searched first. If no name matches, the objects' values are searched. Deleted objects are then
+        searched too, unless the query has label or field conditions.
 
         Set `in_values` to search only values, or `with_deleted` to search only deleted objects.
         """

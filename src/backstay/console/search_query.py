@@ -54,8 +54,8 @@ class Condition(NamedTuple):
         return is_among is (operator == "In")
 
     def fits_selector(self, item: JsonObject) -> bool:
-        """Check whether an object also satisfies the condition as a standard label or field selector, which ignores
-        annotations.
+        """Check whether a standard label or field selector would also match this object. The console's search matches
+        annotations as well as labels, but a standard selector does not.
         """
         labels = mapping(item, "metadata", "labels")
         return self.is_field or (labels.get(self.label.name) in self.label.values) is (self.label.operator == "In")

@@ -86,8 +86,8 @@ class Console:
     def __init__(self, site: Site, renewed: Callable[[str], None], environment: Mapping[str, str]) -> None:
         self.guard = Guard(renewed)
         self.browser_users: Collection[int] = ()
-        """The IDs of the local users whose next request is admitted without a login link. Passing the link as an
-        argument to the browser would expose it to all local users.
+        """The IDs of the local users who can log in once without a login link. This avoids passing the link to the
+        browser on its command line, where all local users could read it.
         """
         self._site, self._cache = site, StateCache(site)
         self.environment = environment
@@ -196,10 +196,10 @@ class Console:
             return answer_to(self._site, self._cache, request)
 
     def _without_key_files(self, words: Sequence[str]) -> list[str]:
-        """Remove `--identity FILE` arguments from a command, because the files may no longer exist. The console reads
-        its keys at startup and passes them in `BACKSTAY_IDENTITY` instead.
+        """Remove the `--identity FILE` arguments from a command, because the files may no longer exist. The console
+        reads the private keys at startup and passes them to commands in `BACKSTAY_IDENTITY` instead.
 
-        The command is unchanged if that variable is not set or if it uses `--identity kms`.
+        The arguments are kept if that variable is not set, or if the command uses `--identity kms`.
         """
         places = [place for place, word in enumerate(words[:-1]) if word == "--identity"]
         if "BACKSTAY_IDENTITY" not in self.environment or any(words[place + 1] == "kms" for place in places):

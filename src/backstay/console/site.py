@@ -56,9 +56,7 @@ FRESH_SECONDS = 30.0
 _JUST_READ_SECONDS = 1.0
 _ANSWER_SECONDS = 3.0
 _REUSE_FACTOR = 20
-"""Controls how long the latest state is cached. The cache lifetime is the time that the lookup took multiplied by this
-factor, up to `FRESH_SECONDS`.
-"""
+"""The latest state is cached for this multiple of the time that it took to look up, but for no longer than `FRESH_SECONDS`."""
 _LISTED = tuple(prefix for prefix in object_names.PREFIXES if prefix not in (object_names.KEYS, object_names.RUNS))
 LIVE = "live"
 
@@ -77,8 +75,8 @@ class Dataset:
     """The path of the configuration file that defines this cluster; empty if the user specified a source directly."""
     is_repository: bool = False
     backed_up_to: str = ""
-    """If the source is a running etcd, the repository that stores its backups. The repository is used to find etcd's
-    connection settings in backstay.toml.
+    """The repository that stores the backups, if the source is a running etcd. It identifies the cluster in
+    backstay.toml from which the etcd connection settings are taken.
     """
     has_all_copies: bool = False
     """Whether the repository is selected automatically because the user did not specify one. If so, `source` is the
@@ -87,15 +85,15 @@ class Dataset:
     copies: CopyChoice | None = None
     chosen_at: float = field(default=float("-inf"))
     elsewhere: dict[str, tuple[str, Backup]] = field(default_factory=dict)
-    """Backups in other repositories that pages have linked to. Each backup ID maps to the repository name and the backup."""
+    """The backups in other repositories that console pages link to, as a map from backup ID to (repository name, backup)."""
     has_objects: bool = True
     """Whether the dataset contains Kubernetes objects. The value is accurate only after a page has read the dataset."""
     backups: tuple[Backup, ...] = ()
     entries: tuple[Entry, ...] = ()
     """The entries of the cluster's operations record."""
     spans: Sequence[Span] = ()
-    """The periods between the first and last backup in which the RPO was exceeded, or which the audit log does not
-    cover. The RPOs are taken from the audit log.
+    """The periods between the first and last backup in which the RPO was exceeded or for which the audit log has no
+    information.
     """
     listed: frozenset[str] | None = None
     """The names of the metadata files from which `backups` was read, or None before the first read."""
@@ -111,8 +109,9 @@ class Dataset:
         return self.source == LIVE
 
     def find_spans(self, present_rpo: timedelta | None = None) -> list[Span]:
-        """Find the gaps between backups and the periods without information (see `spans`). The RPOs are taken from the
-        audit log. If the log does not contain an RPO, `present_rpo` is used.
+        """Find the periods in which the RPO was exceeded or for which the audit log has no information. The RPO that
+        applied at each time is read from the audit log, falling back to `present_rpo` if the log does not contain an
+        RPO.
         """
         if not self.backups:
             return []
@@ -127,8 +126,8 @@ class Dataset:
         return self.elsewhere[at][1] if own is None and at in self.elsewhere else own
 
     def source_of(self, at: str) -> str:
-        """Return the SOURCE that contains the state `at`. If a backup is in several repositories, the current
-        repository is preferred.
+        """Return the SOURCE argument for reading the restore point `at`. If the backup is in several repositories, the
+        current repository is preferred.
         """
         backup = at.partition("@")[0]
         if backup not in self.elsewhere or any(own.id == backup for own in self.backups):
@@ -229,8 +228,9 @@ class Site:
             return dataset.source != failed
 
     def newest(self, dataset: Dataset) -> SavedState:
-        """Return the state that commands read when `--at` is not given. If that state cannot be read, fall back to the
-        latest backup, unless the cause is a missing private key.
+        """Return the newest restore point, which commands use when `--at` is not given.
+
+        If it cannot be read, fall back to the latest backup. A missing private key raises an error instead.
         """
         began = self.clock.monotonic()
         if dataset.newest is not None and began <= dataset.newest_until:
@@ -277,9 +277,8 @@ class Site:
     def overview(self, dataset: Dataset) -> tuple[tuple[Backup, ...], ClusterStatus | None]:
         """Return the current backups and status of a repository.
 
-        If the repository cannot be read, switch to another one if possible. Failing that, return an empty list of
-        backups and a status that shows the failure. If the status does not show any repository failure, raise the read
-        error instead.
+        If the repository cannot be read, try another repository. If that is not possible, return no backups and a
+        status that reports the failure. The read error is raised only if no status reports a repository failure.
         """
         source = dataset.source
         try:
@@ -368,15 +367,15 @@ class Site:
         return history
 
     def finds_etcd(self, dataset: Dataset, saved: Objects) -> bool:
-        """Check whether this host can read from a running etcd that belongs to the same cluster as the backed-up
-        objects in `saved`.
+        """Check whether this host can read from the running etcd of a backed-up cluster. The cluster is identified by
+        the objects from its backup, which are passed as `saved`.
         """
         with RecentHistory(self._with_its_etcd(dataset), self._settings, self._keys, present_in(saved)) as history:
             return history.live is not None
 
     def last_incident(self, dataset: Dataset, live: Objects, namespace: str | None) -> Incident:
-        """Search a repository for the most recent deletion incident before the state `live`, as `kube lost` does. Read
-        errors are propagated.
+        """Search a repository for the most recent incident in which objects were deleted, as `kube lost` does. `live`
+        contains the cluster's current objects. Read errors are propagated.
         """
         sources = self._with_its_etcd(dataset)
         present = present_in(live)
@@ -436,8 +435,8 @@ class Site:
 
 
 def _end_of(accident: Accident | None) -> int:
-    """Return the revision at which a deletion completed, or 0 if it is unknown. A namespace is removed only after the
-    objects in it.
+    """Return the revision at which a deletion finished, or 0 if it is unknown. A deleted namespace is removed after the
+    objects in it, so the removal of the namespace marks the end.
     """
     if accident is None or accident.last.is_in_gap:
         return 0

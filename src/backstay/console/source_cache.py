@@ -44,8 +44,8 @@ type _Name = tuple[str, str, str, int]
 class Group(NamedTuple):
     """The objects of one kind in one namespace.
 
-    `identity` specifies the kind and namespace, and its name is empty. For a group of keys that are not Kubernetes
-    objects, all fields of `identity` are empty.
+    `identity` holds the kind and namespace, with an empty object name. If the keys are not Kubernetes objects, all of
+    its fields are empty.
     """
 
     identity: Identity
@@ -67,8 +67,8 @@ class State:
         self.file: tuple[int, ...] = ()
         """The inode, size and modification time of the opened file; empty for other sources."""
         self.version = 0
-        """A number that changes each time a file or running etcd is opened. It stays 0 for repositories, because
-        backups are immutable.
+        """A number that identifies this opening of a file or running etcd, and changes when the source is reopened. It
+        is always 0 for a repository, because backups are immutable.
         """
         self.show_secrets = show_secrets
         self._opened = opened
@@ -215,10 +215,10 @@ class StateCache:
             self._retire(name)
 
     def _is_outdated(self, state: State, dataset: Dataset, revision: int) -> bool:
-        """Check whether a cached source must be reopened because its data may have changed. This happens if a file is
-        modified, or if a running etcd reaches a new revision or has been open for more than `LIVE_SECONDS`.
+        """Check whether a cached source must be reopened because its data may have changed.
 
-        A large source is never reopened sooner than that.
+        A file is reopened when it has been modified. The latest state of a running etcd is reopened when there is a new
+        revision, or after `LIVE_SECONDS`. A large source of either type stays cached for at least `LIVE_SECONDS`.
         """
         age = self._site.clock.monotonic() - state.opened_at
         if dataset.is_repository or (dataset.is_live and revision) or not (state.is_small or age > LIVE_SECONDS):

@@ -105,8 +105,8 @@ def common_lines(before: Sequence[str], after: Sequence[str]) -> list[tuple[int,
 
 
 def _matches(before: Sequence[str], after: Sequence[str]) -> list[tuple[int, int]]:
-    # The state of the Myers diff algorithm, with one entry per number of edits. Each entry maps a diagonal (old index
-    # minus new index) to the furthest index reached in `before`.
+    # The state of the Myers diff algorithm. `rounds[d + 1]` maps each diagonal (old index minus new index) to the
+    # furthest index in `before` that can be reached with d edits.
     rounds: list[dict[int, int]] = [{1: 0}]
     steps = 0
     while steps <= _MOST_STEPS + len(before):
@@ -127,8 +127,9 @@ def _matches(before: Sequence[str], after: Sequence[str]) -> list[tuple[int, int
 
 
 def _origin(previous: dict[int, int], diagonal: int) -> tuple[int, int]:
-    """Return the neighbouring diagonal from which a single edit reaches furthest along `diagonal`, and the old index
-    after that edit.
+    """Choose between an insertion and a deletion for one step of the Myers algorithm, taking the edit that reaches
+    further along `diagonal`. Return the diagonal that the edit starts from and the index in the old text after the
+    edit.
     """
     inserted = previous.get(diagonal + 1, -1)
     deleted = previous.get(diagonal - 1, -2) + 1

@@ -104,7 +104,9 @@ PLAIN_EPOCH = EpochId(0, bytes(8))
 
 @dataclass(frozen=True, slots=True)
 class EpochKey:
-    """The 32-byte encryption key for one epoch. The unwrapped key is stored only in the writer's state directory, for one day."""
+    """The 32-byte encryption key for one epoch (the period for which a key is used). The only unencrypted copy on disk
+    is in the state directory of the host that writes the backups, where it is kept for one day.
+    """
 
     id: EpochId
     secret: bytes = field(repr=False)

@@ -53,8 +53,8 @@ def ssh_key_in(text: str) -> str:
 
 
 def _letters(text: str, position: int, length: int) -> str:
-    """Read `length` alphanumeric characters starting at `position`, skipping separators. Any further characters that
-    follow without a separator are included.
+    """Read a key of `length` alphanumeric characters from `position`, skipping separators. The result is longer if more
+    characters follow without a separator.
     """
     letters = ""
     while position < len(text):

@@ -15,8 +15,8 @@ _REPLACEMENT = b"backstay identity of a replacement kit 1"
 
 @dataclass(frozen=True, slots=True)
 class RecoveryKit:
-    """The keys in a recovery kit. `identities` is empty if the repository is not encrypted or the owner specified other
-    offline recipients.
+    """The keys in a recovery kit. `identities` holds the private keys that decrypt backups. It is empty if the
+    repository is not encrypted, or if the owner supplied their own offline keys instead.
     """
 
     root: SigningKey
@@ -24,8 +24,8 @@ class RecoveryKit:
 
     @property
     def is_replacement(self) -> bool:
-        """Whether this recovery kit was created to replace an earlier one. Such a kit must be accepted only for
-        repositories that already trust its root key.
+        """Whether this recovery kit was created to replace an earlier one. A replacement kit must not be accepted for a
+        repository unless that repository already trusts the kit's root key.
         """
         return _derived_identity(self.root) in self.identities
 
@@ -39,8 +39,8 @@ def new_replacement_kit(entropy: Callable[[int], bytes]) -> RecoveryKit:
     """Generate a recovery kit that replaces an earlier one.
 
     A kit contains a root key and a private key for decrypting backups. In a replacement kit, the private key is derived
-    from the root key. The two keys alone therefore show that a kit is a replacement, even if they were retyped from a
-    printout.
+    from the root key. A replacement can therefore be recognised from the two keys alone, even if they were retyped from
+    a printout.
     """
     root = SigningKey(entropy(SEED_SIZE))
     return RecoveryKit(root, (_derived_identity(root),))

@@ -111,8 +111,8 @@ class AgentRun(BaseRun):
             yield
 
     def resume_changes(self, report: AgentReport) -> AgentReport:
-        """Resume change archiving after the new backups. If a repository needs a backup to restart its change archive,
-        take an extra backup and add it to `report`.
+        """Resume change archiving after this run's backups. If a repository's change archive cannot restart without a
+        new backup, take an extra backup and add it to `report`.
         """
         archive = self._timer_archive
         if archive is None:
@@ -135,10 +135,10 @@ class AgentRun(BaseRun):
             self._extra_backups().find_in_archive()
 
     def save_deleted(self, report: AgentReport, *, has_backed_up: bool = False) -> AgentReport:
-        """Take an extra backup of the data as it was before the detected deletions, and send a notification. Return a
-        copy of `report` that includes the extra backup.
+        """After deletions have been detected, take an extra backup to preserve the deleted data, and send a
+        notification. Return a copy of `report` that includes the extra backup.
 
-        Set `has_backed_up` if the backups already in `report` were taken after the deletions were detected.
+        Set `has_backed_up` if the backups in `report` were taken after the deletions were detected.
         """
         if not self._has_checked:
             return report
@@ -183,14 +183,14 @@ class AgentRun(BaseRun):
         self._alerts.alert_silent_hosts(self._turns.silent_hosts(self._clock.now()), shared, has_turn=report.has_saved)
 
     def put_heartbeats(self, report: AgentReport) -> None:
-        """Write heartbeats that inform the other hosts of this run and its alerts. Nothing is written if it is another
-        host's turn to take the backup, or if the heartbeats are already up to date.
+        """Write this host's heartbeats, which inform the other hosts of this run and the alerts that it sent. This is
+        skipped if another host is taking the current backup, or if the heartbeats are already up to date.
         """
         sent = sent_alerts(self._state, self._cluster.name)
         if report.turn_of or sent == self._alerts_in_heartbeat:
             return
-        # Other hosts must not expect regular heartbeats from a manual run, or from a pod, which can be scheduled on any
-        # node.
+        # Manual runs do not recur, and a pod can be scheduled on any node. In both cases, the other hosts must not
+        # expect regular heartbeats from this host.
         is_pod = "KUBERNETES_SERVICE_HOST" in self._access.environment
         is_regular = not (self._options.is_manual or is_pod)
         self._turns.put_heartbeats(report.memory, sent, self._clock.now(), may_join=is_regular)
@@ -202,8 +202,8 @@ class AgentRun(BaseRun):
         """
         if not self._promise.maintains or not any(map(is_due, report.outcomes)):
             return report
-        # The backups are complete, so if the run is killed after this point, it is reported as a failed check rather
-        # than a failed backup.
+        # The backups are now complete. If the run is killed from here on, report a failed verification rather than a
+        # failed backup.
         self._alerts.expect_maintenance(report)
         self._journal.end_attempt(self.role)
         copies = _repositories(self._copies_with_drill(self._note_restore))
@@ -245,8 +245,8 @@ class AgentRun(BaseRun):
                 self._note_corruption({copy.name: copy.state for copy in status.copies if copy.state is not None})
 
     def keep_archives(self, archives: Archives | None) -> None:
-        """Start the service's change `archives`, and send an alert if archiving has stalled, regardless of which
-        process performs it.
+        """Start continuous archiving if backstay runs as a service. Also send an alert if archiving has stalled, even
+        if another process does the archiving.
         """
         if not self._promise.has_archive:
             self._alerts.resolve_archive_alerts(keeps_changes=self._promise.changes_kept is not None)
@@ -293,15 +293,15 @@ class AgentRun(BaseRun):
             measured += silence_samples(name, current_silence(self._cluster, self._access, self._clock.now()))
         if file := self._metrics_file():
             self._write_metrics(file, exposition(measured))
-        # Replace the whole Pushgateway group only if this run knows the last backup time of every repository.
-        # Otherwise, the Pushgateway must keep its existing values for the missing ones.
+        # Replacing a Pushgateway group deletes the values that are not pushed again. Replace the group only if this run
+        # knows the last backup time of every repository, so that none of these times is lost.
         known = sum(sample.metric is LAST_SUCCESS for sample in measured)
         self._push_metrics(measured, replaces_group=known == len(self._cluster.places))
 
     @functools.cached_property
     def _etcd_answer(self) -> EtcdAnswer:
-        """etcd's response to a probe made after this run's work. The result is cached so that an outage is counted only
-        once per run.
+        """The result of probing etcd after this run has finished its work. It is cached because each probe updates the
+        count of runs that saw an outage, and a run must be counted only once.
         """
         answer = self._ask_etcd()
         return answer._replace(failed_runs=count_run(self._state, self._cluster.name, is_outage=answer.is_outage))
@@ -322,9 +322,10 @@ class AgentRun(BaseRun):
         )
 
     def _needs_retest(self) -> bool:
-        """Check whether to take a backup so that an open alert can be resolved.
+        """Check whether to retry a backup after a failed run, so that a success can resolve the open alert.
 
-        Such backups are limited to one per hour. Otherwise, a fault that recurs after every backup could overload etcd.
+        These retries are limited to one per hour, because a fault that recurs after every backup could otherwise
+        overload etcd.
         """
         last = self._memory.last_retest
         if not self._alerts.has_failed_run or (last is not None and abs(self._clock.now() - last) < _BETWEEN_RETESTS):
@@ -446,8 +447,8 @@ class AgentRun(BaseRun):
         return Turns(self._promise, _repositories(self._copies), ThreadedWorkers(), failing)
 
     def _agent(self, turns: Turns | None = None, drilled: Collection[str] = ()) -> Agent[ReadCluster]:
-        """Create the `Agent` that takes the backups. It does not read back the new backup in the repositories listed in
-        `drilled`, because a drill (restore test) will do that.
+        """Create the `Agent` that takes the backups. `drilled` lists the repositories in which the new backup will get
+        a restore test, so the agent does not need to read it back from them.
         """
         return Agent(
             self._promise,
@@ -470,9 +471,9 @@ class AgentRun(BaseRun):
         """Check whether an operator may be restarting a static pod by temporarily moving its manifest, as the kubeadm
         documentation recommends.
 
-        A grace period of `_RESTART_TAKES` starts when the manifest is first found to be missing. The result stays true
-        for the whole period, even if the manifest is put back, because the pod needs time to start and the backup has
-        to be retried.
+        The result is true for a grace period (`_RESTART_TAKES`) that starts when the manifest is first found to be
+        missing. Putting the manifest back does not end the period early, because the pod needs time to start and the
+        backup has to be retried.
         """
         now = self._clock.now()
         since = self._memory.manifest_missed
@@ -543,7 +544,9 @@ class AgentRun(BaseRun):
         self._alerts.sent_elsewhere = self._turns.alerts_of_others(self._clock.now())
 
     def _missed_since(self, now: datetime) -> datetime | None:
-        """Return the time of the previous backup if the time since then clearly exceeds the RPO, otherwise None."""
+        """Check for missed backups. Return the time of the previous backup if its age exceeds the RPO by a clear
+        margin, or None otherwise.
+        """
         last = self._previous_backup
         allowed = self._promise.rpo + self._promise.interval / 2
         # Use the RPO that was configured at the time of the previous backup if it was longer.

@@ -73,10 +73,11 @@ its first syntax error; any other value is matched up to the end of the line.
 
 
 def chosen_receivers(configuration: Configuration, environment: Mapping[str, str]) -> tuple[Receiver, ...]:
-    """Return the alert receiver set in the environment, falling back to the receivers in backstay.toml. Raise `Usage`
-    if a receiver is invalid.
+    """Return the alert receiver set in the environment, or otherwise the receivers in backstay.toml. Raise `Usage` if a
+    receiver is invalid.
 
-    A reference that cannot be resolved is skipped so that it does not block a backup; `status` reports it.
+    A `file:` receiver that cannot be resolved is skipped, so that it does not prevent a backup. `backstay status`
+    reports such receivers.
     """
     text = environment.get(VARIABLE, "")
     try:
@@ -180,8 +181,8 @@ class Alerts:
         self._is_expecting = False
         self.status = ExitStatus.OK
         self.is_restart_likely = False
-        """Whether a restart may be the cause of new problems. If true, problems that a restart could explain are
-        recorded without an alert, and a later run sends the alert if they persist.
+        """Whether a static pod is probably being restarted. If so, new problems that the restart could explain are
+        recorded without an alert. A later run sends the alert if they persist.
         """
         self.sent_elsewhere: frozenset[str] = frozenset()
         """The alerts that the cluster's other hosts have already sent."""
@@ -219,13 +220,13 @@ class Alerts:
         self.send(self._of_errors, run_problems.of_error(problem))
 
     def alert_backups(self, report: AgentReport, missed_since: datetime | None) -> None:
-        """Send or resolve alerts about the outcome of the backups. `missed_since` is the time of the previous backup if
-        the time since then clearly exceeds the RPO.
+        """Send or resolve alerts about the outcome of the backups. If scheduled backups were missed, `missed_since` is
+        the time of the last backup before the gap.
         """
         self.send(BREAKS, run_problems.of_breaks(report))
         is_reported = self.send(BACKUPS, run_problems.of_backups(report))
         if missed_since is not None and report.has_saved and not is_reported:
-            # Backups were missed, but no failure alert was sent. The runs therefore did not fail; they never started.
+            # Backups were missed although no failure was reported, which means that the scheduled runs never started.
             text = (
                 f"{socket.gethostname()} did not take a backup for {span_text(report.started - missed_since)} because "
                 "the host was down or its timer did not run. A new backup has now been taken.\n"
@@ -233,7 +234,9 @@ class Alerts:
             self._send_good_news(f"Backups of {self._cluster} have resumed after missed runs", text, self._receivers)
 
     def expect_maintenance(self, report: AgentReport) -> None:
-        """Record a provisional problem that the next run will report if this run is killed before it calls `alert_results`."""
+        """Record in advance that maintenance was interrupted, in case this run is killed. The next run reports the
+        interruption unless this run gets as far as `alert_results`.
+        """
         for alarm in self._alarms(CHECKS).values():
             self._is_expecting = True
             alarm.note(run_problems.of_interruption(report.copies), SystemClock().now())
@@ -256,7 +259,7 @@ class Alerts:
 
     def alert_silent_hosts(self, silent: Sequence[Heartbeat] | None, shared: Sequence[str], *, has_turn: bool) -> None:
         """Send an alert about hosts that have stopped sending heartbeats. All remaining hosts detect this at the same
-        time, so to avoid duplicates, a host sends the alert only if it is that host's turn (`has_turn`).
+        time, so to avoid duplicates, only the host that took the current backup (`has_turn`) sends the alert.
         """
         is_news = silent is not None and (has_turn or not silent)
         self.send(HOSTS, run_problems.of_silent_hosts(silent or (), shared) if is_news else None)
@@ -272,8 +275,10 @@ class Alerts:
             self.send(STALLED_ARCHIVE, check() if is_due else None)
 
     def resolve_archive_alerts(self, *, keeps_changes: bool) -> None:
-        """Resolve the open alerts of a change archive that is no longer configured. If `keeps_changes` is true, changes
-        are still archived by the timer, so alerts about that archiving stay open.
+        """Resolve the open alerts about continuous archiving once it is no longer configured.
+
+        `keeps_changes` means that scheduled runs still archive changes periodically. Alerts about periodic archiving
+        then stay open.
         """
         if present_problems(self._state, self._cluster, SystemClock().now()):
             return  # `backstay archive` is running even though it is not configured.
@@ -288,8 +293,8 @@ class Alerts:
         return [topic for topic in TOPICS if topic.name in elsewhere or self._present_codes(topic)]
 
     def send(self, topic: Topic, problem_set: ProblemSet | None) -> bool:
-        """Send any alert message that is due for `topic`, and return whether a delivery was attempted. `problem_set`
-        contains the topic's current problems, or is None if there is no new information about them.
+        """Send the alert for `topic` if one is due, and return whether delivery was attempted. `problem_set` contains
+        the current problems for that topic, or is None if this run has no new information.
         """
         now = SystemClock().now()
         was_due = False
@@ -357,9 +362,10 @@ class Alerts:
             raise
 
     def _alarms(self, topic: Topic) -> dict[Receiver | None, Alarm]:
-        """Return an `Alarm`, which sends alerts and stores their state, for each receiver. `status` reads the state of
-        the first `Alarm`, so one is returned even if no receivers are configured. The result is empty if `is_silent`
-        was set.
+        """Return one `Alarm` per receiver. An `Alarm` sends alerts and stores their state.
+
+        `backstay status` reads the state of the first `Alarm`, so one is created even if no receivers are configured.
+        The result is empty if this sender was created with `is_silent`.
         """
         if self._is_silent:
             return {}

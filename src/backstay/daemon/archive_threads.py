@@ -176,10 +176,10 @@ class Archives(Closing):
 
 
 def _problem_set_of(archives: Sequence[_Reports], now: float, scale: float) -> ProblemSet | None:
-    """Return the archiving problems that have persisted long enough for an alert.
+    """Return the archiving problems that have persisted long enough to trigger an alert.
 
-    An empty set means that every archive is known to be working. None means that there is nothing to alert on, but some
-    archive is not yet known to be working.
+    If there are no such problems, return an empty set when all archives are known to be working, and None when that is
+    not yet known.
     """
     failing = [reports for reports in archives if (now - reports.failing_since) * scale >= reports.grace_period]
     found = [

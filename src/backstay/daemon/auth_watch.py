@@ -78,21 +78,22 @@ class AuthWatch:
         if memory.noticed is None:
             return memory, False
         if memory.claimed is not None and abs(now - memory.claimed) < BETWEEN_BACKUPS:
-            # This host has already claimed the task of taking the backup, but that run may have been killed first. Take
-            # the backup now unless one has been taken since the claim.
+            # An earlier run on this host claimed this backup, but may have been killed before taking it. Take the
+            # backup now unless one has been taken since the claim.
             return memory, newest is None or newest < memory.claimed
-        # Hosts compete for this backup by writing a claim to each repository. Write the claims one at a time, so that
-        # two hosts cannot both win in different repositories.
+        # The hosts decide which of them takes the backup by writing a claim to each repository. Write to one repository
+        # at a time, because otherwise two hosts could each be first in a different repository.
         for copy in self.copies:
             if self._in_each([copy], partial(_claim, lambda notes, key: notes.claim_auth_backup(now, key))):
                 return memory, False
         return replace(memory, claimed=now), True
 
     def _first_sighting(self, state: str, before: AuthMemory | None, now: datetime) -> datetime:
-        """Return the time at which any host first saw etcd's users and roles in the given `state`.
+        """Return the earliest time at which any host saw this version of etcd's users and roles, which `state`
+        identifies.
 
-        Hosts record such observations in the repositories. Old observations are ignored, because etcd can reuse the
-        same auth revision after a restore.
+        Each host records in the repositories when it sees a version. Old records are ignored, because etcd can reuse an
+        auth revision after a restore.
         """
         claims = self._in_each(self.copies, partial(_claim, lambda notes, key: notes.claim_auth_state(state, now, key)))
         times = (claim.time for claim in claims if before is None or claim.time > before.checked - _CLOCKS_DIFFER)

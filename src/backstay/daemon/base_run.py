@@ -210,7 +210,8 @@ class BaseRun(ABC):
     def _samples(self, archives: Mapping[str, ArchiveReport]) -> list[Sample]:
         storages = {copy.name: copy.place for copy in promise_of(self._cluster).copies}
         measured = samples(self._promise, storages, self._memory, self._clock.now(), self.role, archives)
-        # Check whether the next run has already started, so that this run does not publish a shorter deadline for it.
+        # The next run may already have started and extended the deadline for the next metrics update. Check for this so
+        # that the extended deadline is not overwritten with a shorter one.
         return [*measured, self._deadline(is_running=self._journal.is_locked(is_maintainer=self.role == MAINTAINER))]
 
     def _deadline(self, *, is_running: bool) -> Sample:
@@ -223,8 +224,10 @@ class BaseRun(ABC):
         return Sample(REPORT_DEADLINE, (self._cluster.name, self.role), (self._clock.now() + allowed).timestamp())
 
     def _publish_start(self) -> None:
-        """Update the metric that gives the deadline for this host's next report, to allow time for this run. All other
-        metrics are left unchanged. Errors are ignored here because they are reported at the end of the run.
+        """Extend the deadline by which this host must next publish its metrics, to allow time for this run. The
+        deadline is itself a metric, and is the only one that is updated here.
+
+        Errors are ignored, because they are reported at the end of the run.
         """
         if file := self._metrics_file():
             with suppress(errors.BackstayError):

@@ -62,8 +62,11 @@ class ScheduledDefragmentation:
         """The entries to add to the operations record."""
 
     def prepare(self, *, may_wait: bool) -> bool:
-        """If a scheduled defragmentation is due, claim it for this host. Return whether a backup must be taken before
-        defragmenting. `may_wait` indicates that another scheduled run will follow soon.
+        """Claim the scheduled defragmentation for this host if it is due, and return whether a backup must be taken
+        first.
+
+        Set `may_wait` if another run is scheduled soon. This host can then wait to give the etcd leader's host the
+        first chance to claim the defragmentation.
         """
         last = read_last_defragmentation(self._state, self._cluster.name)
         if last.is_unfinished and last.start is not None:
@@ -169,8 +172,8 @@ class ScheduledDefragmentation:
         self._problem_set = ProblemSet.of([Problem(code=DEFRAGMENTATION_FAILED.code, evidence=evidence, remedy=remedy)])
         # Send the alert first, because this run may also be killed.
         self._alerts.send(DEFRAGMENTATION, self._problem_set)
-        # Record the failure only if this host has claimed the round. Otherwise, the next run either retries or finds
-        # that another host has succeeded.
+        # Record the failure only if this host has claimed the defragmentation. Otherwise, leave it pending so that the
+        # next run retries it unless another host has completed it.
         if self._has_claim:
             self._store(start, "failed")
             now = self._clock.now()

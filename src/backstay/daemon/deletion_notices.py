@@ -28,8 +28,11 @@ lazy from backstay.history.events import find_events
 
 
 def name_last_states(watch: DeletionWatch, report: AgentReport) -> AgentReport:
-    """Add the last restore point before each mass deletion to `report`, and return the result. A deletion stays in the
-    deletion log for as long as new backups report a retention hold for it.
+    """Return a copy of `report` in which each finding about a mass deletion identifies the last restore point before
+    that deletion.
+
+    This also updates the deletion log, which keeps a deletion for as long as new backups report a retention hold
+    (protection from pruning) for it.
     """
     deletions = watch.log.deletions
     stored = [outcome.stored for outcome in (*report.outcomes, *report.extra) if outcome.stored is not None]
@@ -54,8 +57,8 @@ def send_notices(extra: ExtraBackups, cluster: Cluster, access: Access, alerts: 
     if not watch.log.deletions:
         return
     now = extra.clock.now()
-    # Do not send a notification for deletions that an alert already covers, so that each event produces only one
-    # message. This host still claims these deletions, so that no other host sends a notification for them.
+    # Skip deletions that an alert already covers, so that each event produces only one message. Claim their
+    # notifications anyway, so that no other host sends them.
     events = find_events(finding for outcome in (*report.outcomes, *report.extra) for finding in outcome.findings)
     in_warning = {name for event in events for name in event.namespaces}
     for receiver in alerts.receivers:
@@ -73,8 +76,8 @@ def send_notices(extra: ExtraBackups, cluster: Cluster, access: Access, alerts: 
 def _is_due(deletion: Deletion, receiver: Receiver, now: datetime) -> bool:
     """Check whether `receiver` should be notified of a deletion now.
 
-    The notification states which backup last saved the deleted data. It is therefore delayed while another host is
-    still due to take that backup, unless the backup has failed.
+    The notification identifies the backup that preserves the deleted data, so it is postponed while another host has
+    yet to take that backup. It is not postponed if the backup has failed.
     """
     is_waiting = deletion.needs_backup and not deletion.has_failed
     is_over = deletion.is_back and now - as_time(deletion.noticed) > DAY

@@ -48,9 +48,9 @@ check due.
 SHORT_INTERVAL = timedelta(seconds=45)
 DEADLINE_SECONDS = 30.0
 HASHES_SHOW = (timedelta(minutes=10), timedelta(minutes=20))
-"""The time window after a backup in which it should become possible to compare the members' hashes. Kubernetes takes up
-to 10 minutes to compact etcd's history up to the backup's latest write. It can then take another 5 minutes before the
-hashes can be compared.
+"""The range of backup ages at which the members' hashes are expected to become comparable. Kubernetes takes up to 10
+minutes to compact etcd's history up to the last write in the backup, and the hashes can take another 5 minutes to
+become comparable.
 """
 _WITHOUT_CAUSE = (*ABSENCES, "etcd-unstable", "etcd-crashes", "process-starved", "slow-disk", "slow-network")
 _MOST_FACTS = 6
@@ -129,11 +129,11 @@ class EtcdWatch:
 def with_answer(
     problem_set: ProblemSet, answer: EtcdAnswer, reported: Sequence[Problem], *, is_outage_alerted: bool
 ) -> ProblemSet:
-    """Update `problem_set` with the result of this run's etcd probe, even if the health check failed.
+    """Add the result of this run's etcd probe to `problem_set`, even if the health check failed.
 
-    An outage is normally reported only after it has persisted. If there is also a new problem (one that is not in
-    `reported`), the outage is reported immediately, because that problem may be its cause. If `is_outage_alerted` is
-    set, the outage is not reported again.
+    An outage normally triggers an alert only after it has persisted. If it coincides with a problem that has not been
+    reported before, the alert is sent immediately, because that problem may be the cause. `is_outage_alerted` prevents
+    a second alert about the same outage.
     """
     if answer.serves_here or any(problem.code in ABSENCES for problem in problem_set.problems):
         return problem_set
@@ -158,9 +158,10 @@ def check_interval(*, has_open_problem: bool, backup_age: timedelta | None) -> t
     """Return the interval between etcd health checks. `backup_age` is the age of the latest backup, or None if there
     are no members to compare.
 
-    The interval is shorter while a problem is open. It is also shorter during the period after a backup in which
-    Kubernetes compacts the backed-up revisions and the members' hashes become comparable. With the usual interval, a
-    two-minute timer would check only every six minutes and could miss that compaction.
+    Checks are more frequent while a problem is open. They are also more frequent for a period after each backup,
+    because the members' hashes become comparable when Kubernetes compacts the backed-up revisions. At the normal
+    interval, a timer that fires every two minutes would run a check only every six minutes and could miss that
+    compaction.
     """
     earliest, latest = HASHES_SHOW
     awaits_hashes = backup_age is not None and earliest <= backup_age < latest
@@ -168,8 +169,8 @@ def check_interval(*, has_open_problem: bool, backup_age: timedelta | None) -> t
 
 
 def _after_failed_check(error: errors.BackstayError, last: EtcdHealth | None) -> ProblemSet:
-    """Return the problems to report when a health check could not be completed. The failure is reported so that the
-    previous result (`last`) is not mistaken for the current state. Two consecutive timeouts trigger an alert.
+    """Return the problems to report when a health check could not be completed. The failure itself is included, so that
+    the previous check's result is not mistaken for the current state. Two consecutive timeouts trigger an alert.
     """
     is_late = isinstance(error, errors.CopyLate)
     why = f"it timed out after {DEADLINE_SECONDS:g} seconds" if is_late else str(error)
@@ -182,11 +183,11 @@ def _after_failed_check(error: errors.BackstayError, last: EtcdHealth | None) ->
 
 
 def _problems_of(findings: Sequence[Finding], marked: Sequence[tuple[str, str]]) -> Iterator[Problem]:
-    """Yield one problem for each finding code. Findings with the same code are combined because they often occur
-    together. For example, a host's certificates usually expire on the same day.
+    """Yield one problem per finding code. Findings with the same code are combined because they often occur together.
+    For example, a host's certificates usually expire on the same day.
 
-    `marked` lists the values that `doctor` highlighted as unusual, each with its location. These values are added as
-    details to findings that do not identify a cause.
+    If a finding does not identify a cause, the unusual readings that `doctor` highlighted are added to it as details.
+    `marked` contains these readings as (location, text) pairs.
     """
     for code in dict.fromkeys(finding.code for finding in findings):
         first, *others = (finding for finding in findings if finding.code == code)

@@ -49,8 +49,8 @@ class UnitResult(NamedTuple):
         """Whether the alert about the failed unit can be skipped. This applies in two cases:
 
         * The run has already reported its own error.
-        * systemd's result is `success`. The next run has then already started, and it reports the previous run if that
-          was killed.
+        * systemd reports `success`, which means that the next run has already started. That run sends the alert if the
+          previous run was killed.
         """
         is_own = self.status.isdecimal() and ExitStatus.USAGE <= int(self.status) < _FIRST_OF_SYSTEMD
         return self.result == "success" or (self.result == "exit-code" and is_own)

@@ -91,14 +91,14 @@ class MaintainerRun(BaseRun):
         if file := self._metrics_file():
             # Omit the series that the agent also writes, because the agent runs more often and has newer values.
             self._write_metrics(file, exposition(measured, without=series_beside(file)))
-        # Always replace the whole Pushgateway group, so that resolved problems disappear from the metrics. This cannot
-        # wait until the last backup time is known, because a maintenance host may never know it.
+        # Always replace the whole Pushgateway group, so that resolved problems disappear from the metrics. Unlike an
+        # agent, a maintenance host cannot wait until it knows the last backup times, because it may never know them.
         self._push_metrics(measured, replaces_group=True)
 
 
 def _report_role(access: Access, reporter: Reporter) -> None:
-    """Inform the user if the run will not take backups because of an environment variable, which may have been set for
-    a different command.
+    """Inform the user if BACKSTAY_IDENTITY or BACKSTAY_PASSPHRASE prevents this run from taking backups. The user may
+    have set the variable for a different command.
     """
     names = ("BACKSTAY_IDENTITY", "BACKSTAY_PASSPHRASE")
     if not access.identity_files and (given := next((name for name in names if access.environment.get(name)), "")):

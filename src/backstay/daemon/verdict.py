@@ -1,8 +1,8 @@
-"""Computes the backup health assessment that `status` shows, and passes it on to the alerts, metrics and operations
-record.
+"""Assesses backup health, as shown by `backstay status`, and passes the result to the alerts, the metrics and the audit
+log.
 
-The repositories are queried after each run that attempted a backup. Other runs query them only every few hours, or when
-something has changed.
+The assessment queries the repositories after each run that attempted a backup. Other runs query them only every few
+hours, or when something has changed.
 """
 
 import hashlib
@@ -72,9 +72,7 @@ class RunVerdict:
         self._spool().add(entries_of_killed_run(began, self._cluster.places))
 
     def add_to_record(self, entries: Sequence[Entry]) -> None:
-        """Queue `entries` for the audit log. They are written later by `renew`. The caller must hold the lock for the
-        scheduled run.
-        """
+        """Queue `entries` for the audit log, to be written later by the `renew` method. The caller must hold the run lock."""
         if entries:
             self._spool().add(entries)
 
@@ -91,8 +89,8 @@ class RunVerdict:
             return None
         spool = self._spool()
         spool.add(entries_of_run(report, self._cluster.plain_copies))
-        # Another host is taking the backup that is due. Do not evaluate the status yet, because the repositories shared
-        # with that host lag behind the others until it has finished.
+        # Postpone the assessment while another host is taking the backup. Until that host finishes, the repositories
+        # that it shares with this host would appear out of date.
         if report.turn_of:
             return None
         wiring = replace(wiring, reporter=SilentReporter(), reads_only_new=True)
@@ -120,8 +118,8 @@ class RunVerdict:
         return status
 
     def problem_labels(self, memory: RunMemory) -> Sequence[tuple[str, str]]:
-        """Return the metric labels for the current problems. These include the problems in the last health assessment,
-        and those of any run that exited before it could make a new assessment.
+        """Return the metric labels for the current problems. These come from the last backup health assessment, and
+        from any run that exited before it could update that assessment.
         """
         own = problems_of_host(self._cluster, self._state, memory, is_running=False)
         labels = ((problem.copy, code) for problem in own for code in (PROBLEM_OPEN.code, problem.code))

@@ -115,11 +115,11 @@ def _locked(path: Path) -> Iterator[os.stat_result]:
 
 
 def _content(database: Database) -> Callable[[], Buckets]:
-    """Return a function that yields the buckets to copy.
+    """Return a function that yields the buckets to copy to the new database.
 
-    Gaps in a key's version numbers would make etcd compute incorrect versions, so compacted records are omitted if
-    there is such a gap. However, if etcd has already stored incorrect versions, all records are copied, because a
-    repair would delete history.
+    Normally, all records are copied. If there is a gap in a key's version numbers, the compacted records are omitted,
+    because the gap would make etcd compute incorrect versions. This repair is skipped if etcd has already stored
+    incorrect versions, because it would then delete revision history.
     """
     gap = last_version_gap(database)
     return partial(compacted_buckets if gap and not is_miscounted(database, gap) else _buckets, database)

@@ -123,10 +123,11 @@ def _turn_of(
     require_lock: Callable[[], None],
     rules: Rules | None = None,
 ) -> Defragmented:
-    """Defragment one member of a newly planned round.
+    """Defragment one member. `planned` must be an up-to-date plan for the cluster.
 
-    If the member is the leader, it first tries to transfer leadership, provided that the write rate allows it. With
-    `must_follow`, the write rate is ignored, and the member is not defragmented while it is the leader.
+    If the member is the leader, first try to transfer leadership, unless the cluster is too busy with writes. With
+    `must_follow`, the transfer is attempted even in a busy cluster, and a member that remains the leader is not
+    defragmented.
     """
     require_lock()
     successor = hand_over(options, planned, turn, clock, must_follow=must_follow) if turn.is_leader else ""

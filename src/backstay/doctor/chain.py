@@ -26,8 +26,8 @@ class Link(IntEnum):
 
 
 class Role(Enum):
-    """What a fault implies about the layer in which it was found. A layer is one step in the request path from kubectl
-    down to the disk.
+    """The type of a fault, which determines how it is treated in the search for the root cause. Each fault belongs to
+    one layer of the request path from kubectl down to the disk.
     """
 
     URGENT = auto()
@@ -59,13 +59,15 @@ class Fault:
 
 
 def find_cause[F: Fault](faults: Iterable[F]) -> F | None:
-    """Return the root cause. This is normally the fault in the lowest broken layer of the dependency chain that
-    explains the faults above it.
+    """Return the root cause among `faults`. This is normally the fault in the lowest broken layer of the request path,
+    provided that it explains the faults in the layers above.
 
     There are three exceptions:
     * An urgent fault always takes priority.
-    * If the cause is only a timeout and a layer is slow, the delay in the lowest slow layer is returned instead.
-    * If no layer is broken, the result is a risk of a future outage, or else a delay, or else None.
+    * If the cause would be an unexplained timeout and some layers are slow, the lowest slow layer is taken as the
+      cause.
+    * If no layer is broken, a risk of a future outage is returned. If there is no such risk, the lowest slow layer is
+      taken as the cause, and otherwise the result is None.
     """
     ordered = sorted(faults, key=lambda fault: (fault.link, fault.rank))
 
@@ -95,8 +97,8 @@ def _explains(lower: Fault, upper: Fault) -> bool:
         return False
     is_above_etcd = upper.link < Link.QUORUM
     if lower.host != upper.host:
-        # A fault on a different host cannot explain a fault above etcd. The diagnosis of the host with the upper fault
-        # has already found that etcd is serving that host's API server.
+        # A fault in kubectl or the API server cannot be caused by a fault on another host. The affected host's own
+        # diagnosis has already found that etcd is serving its API server.
         return not is_above_etcd
     # Missing data or a lost quorum can make etcd exit or leave its port closed. A dead process may therefore be the
     # result of those faults, and is not treated as their cause.

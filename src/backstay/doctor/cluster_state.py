@@ -16,8 +16,8 @@ from backstay.verdict.state import HERE, ClusterState, Data, MemberState, RaftLo
 def state_of(facts: Facts) -> ClusterState:
     """Return the cluster state as observed by `doctor`, with this host's member first.
 
-    If a probe has compared the members' data, its result is used. Otherwise, all that is known about a member's data is
-    the revision that the member reported.
+    If a probe has compared the members' data, the state includes the results. Otherwise, each member's data is
+    described only by the revision that the member reported.
     """
     members = _as_listed(members_of(facts))
     compared = facts.compared if isinstance(facts.compared, ClusterState) else ClusterState(members=())
@@ -63,11 +63,12 @@ def members_of(facts: Facts) -> list[MemberState]:
 
 
 def _as_listed(members: list[MemberState]) -> list[MemberState]:
-    """Reconcile `members` with etcd's member list, as reported by the first of them. Nothing changes unless that member
-    is healthy.
+    """Reconcile `members` with the member list reported by this host's member, which is the first entry. If that member
+    is not healthy, return `members` unchanged.
 
-    Listed members that could not be queried are added. An unreachable host that is not listed is dropped, even if an
-    old setting mentions it. After data loss, the list cannot be trusted, so no host is dropped.
+    Members that are in etcd's list but could not be queried are added. Unreachable hosts that are not in the list are
+    removed, even if an old setting still mentions them. If etcd has lost data, its list cannot be trusted, so no hosts
+    are removed.
     """
     own, *others = members
     if not own.serves or not own.lists:
@@ -152,8 +153,9 @@ def _with_answer(member: MemberState, answer: Answer) -> MemberState:
 def _with_common_revision(members: list[MemberState], read: Mapping[str, MemberState]) -> dict[str, MemberState]:
     """Copy a member's recomputed hash to the other members that have the same data.
 
-    To compare a cluster with this host, the probe recomputes the hash at this host's revision, but only on one member
-    of each cluster. Members with identical data need the new hash too, or they would appear to differ from that member.
+    To compare another cluster with this host, the probe asks one member of that cluster for its hash at this host's
+    revision. The remaining members still have their original hashes, so they would wrongly appear to differ from that
+    member.
     """
     serving = [member for member in members if member.serves and member.host in read]
     rehashed = [member for member in serving if read[member.host].hash != member.hash]
@@ -166,10 +168,10 @@ def _with_common_revision(members: list[MemberState], read: Mapping[str, MemberS
 
 
 def _as_read(member: MemberState, read: MemberState | None, own: MemberState) -> MemberState:
-    """Return the member's state updated with the results of probing it (`read`).
+    """Return a member's state with the probe results in `read` merged into it.
 
-    If the member has started as a new single-member cluster and this host has lost its data, the member is assumed to
-    have lost its data too.
+    If this host has lost its data and the member has started as a new single-member cluster, assume that the member has
+    lost its data too.
     """
     if read is not None:
         member = replace(member, hash=read.hash, log=read.log, revision=read.revision or member.revision)
@@ -181,8 +183,8 @@ def _as_read(member: MemberState, read: MemberState | None, own: MemberState) ->
 def _are_one(member: MemberState, other: MemberState) -> bool:
     """Check whether two entries describe the same member.
 
-    IDs are not sufficient, because hosts that have each restored a backup separately get identical IDs. Such hosts
-    differ only in the member names that they list, so those names are compared too.
+    Comparing IDs is not enough, because hosts that each restored a backup separately have identical IDs. They differ
+    only in the names in their member lists, so these names are compared too.
     """
     has_same_names = not (member.lists and other.lists) or {m.name for m in member.lists} == {
         m.name for m in other.lists

@@ -96,8 +96,8 @@ class Diagnosis:
     explains: tuple[str, ...] = ()
     unknowns: tuple[Unknown, ...] = ()
     own_summary: str = ""
-    """The summary without its caveat that the state of the other hosts is unknown, for callers that do know their
-    state. Empty if `summary` has no such caveat.
+    """A version of `summary` without the caveat that the state of the other hosts is unknown. It is for callers that
+    have examined those hosts, and is empty if `summary` has no such caveat.
     """
     background: Background = field(default_factory=Background)
     is_unfinished: bool = False
@@ -153,16 +153,16 @@ def diagnose_with(checks: Sequence[Check], facts: Facts, skipped: Collection[str
 
 
 def of_checks(sheet: FactSheet, checks: Collection[Check]) -> FactSheet:
-    """Remove the highlighting from the fact sheet rows whose checks the user skipped. A highlighted row would be
-    confusing when no fault was found.
+    """Remove the highlighting from the readings whose checks the user skipped. A skipped check does not report a fault,
+    so a highlighted reading would be confusing.
     """
     left_out = {row for row, check in _CHECK_OF_ROW.items() if check not in checks}
     return FactSheet(tuple(replace(one, is_marked=False) if one.row in left_out else one for one in sheet.cells))
 
 
 def beside_sheet(summary: str, sheet: FactSheet) -> str:
-    """Return the summary to show next to the table of raw readings (the fact sheet). If any readings are unusual, a "no
-    problems" summary is replaced with one that mentions them, even if no diagnostic rule covers them.
+    """Return the summary to show next to the table of readings. If the summary reports no problems but the table
+    highlights unusual readings, return a summary that mentions those readings instead.
     """
     is_all_clear = summary in (_ALL_CLEAR, _ONLY_WARNINGS)
     return "etcd is accepting requests, but some readings are unusual." if is_all_clear and sheet.marked else summary
@@ -171,8 +171,8 @@ def beside_sheet(summary: str, sheet: FactSheet) -> str:
 def background_for(
     cause: str, sentence: str, members: Sequence[Vitals], traces: Sequence[Traces], fine: Sequence[str]
 ) -> Background:
-    """Return the background information to show with a diagnosed `cause`, which `sentence` describes. `fine` lists the
-    areas in which the checks did not find a problem.
+    """Return the background information to show with the root cause. `cause` is its identifier and `sentence` is its
+    description. `fine` lists the areas that were checked and had no problems.
     """
     background = Background() if cause == NONE else evidence_beside(sentence, members, traces)
     if cause in (UNKNOWN, quorum.slow.cause):
@@ -202,8 +202,8 @@ def _known_files(facts: Facts) -> Iterator[None]:
 
 def _diagnose(findings: tuple[Finding, ...], facts: Facts, *, checks_members: bool) -> Diagnosis:
     codes = {finding.code for finding in findings}
-    # The user supplied the output of `recover --look` from the surviving members. This implies that a majority of the
-    # members is lost.
+    # The user passed in the output of `recover --look` from the surviving members, which implies that the cluster has
+    # lost quorum.
     if facts.survivors:
         summary, given = recovery.from_survivors(facts)
         return _advised(
@@ -241,7 +241,7 @@ def _by_chain(
     faults: Sequence[ProvenFault], findings: tuple[Finding, ...], facts: Facts, *, checks_members: bool
 ) -> Diagnosis:
     unexplained = None
-    # The rules have found no faults other than delays, so look for an outage that they do not cover.
+    # The diagnostic rules found at most slowness, so check for an outage that none of the rules covers.
     if all(fault.role is Role.DELAY for fault in faults):
         unexplained = _of_error_without_rule(findings)
         if unexplained is None and checks_members:
@@ -371,7 +371,9 @@ def _unhealthy_clusters(findings: tuple[Finding, ...], facts: Facts) -> Iterator
 
 
 def _are_all_up(facts: Facts) -> bool:
-    """Check whether all members respond and have a leader. If so, a member that appears unhealthy has only missed a deadline."""
+    """Check whether all members respond and have a leader. If they do, a member that was reported as unhealthy was only
+    slow to respond.
+    """
     return facts.live is not None and len(facts.vitals) >= len(facts.live.members)
 
 
@@ -393,13 +395,14 @@ def _severity_of(verdict: verdicts.Verdict) -> Severity | None:
 
 
 def repair_for(diagnosis: Diagnosis, facts: Facts, *, cause: str, is_unattended: bool) -> Repair | None:
-    """Return the repair that `--fix` should apply.
+    """Return the repair that `--fix` should apply, or None.
 
-    If `cause` is given, only the repair for that cause is considered, even in an unattended run. Without `cause`, an
-    unattended run is limited to safe repairs.
+    An unattended run is limited to safe repairs unless the user specified `--cause`. With that option, only the repair
+    for the specified cause is considered.
     """
     own = diagnosis.repair
-    # Allow the address repair even if the address is not the root cause, because no member can join until it is fixed.
+    # No other member can join until this member's address is fixed, so allow that repair even if the address is not the
+    # root cause.
     if cause == members.default_address.cause != diagnosis.cause:
         return members.address_repair(facts)
     if cause:

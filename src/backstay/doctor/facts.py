@@ -58,8 +58,8 @@ _WITHOUT_KUBERNETES = (
 
 
 class Part(Enum):
-    """Which of a member's files can be used for a restore: all of them, the database or the WAL. A WAL that starts at
-    the first Raft entry contains all of the data.
+    """The part of a member's data that can be used for a restore: all files, only the database or only the WAL. The WAL
+    alone is sufficient if it starts at the first Raft entry.
     """
 
     ALL = auto()
@@ -148,16 +148,16 @@ class OtherStore(NamedTuple):
 
 
 class EarlierHistory(NamedTuple):
-    """A backup that contains data that the running cluster has lost: either the cluster's revision history does not
-    continue from the backup, or keys are missing. `why` describes the evidence.
+    """A backup with data that the running cluster has lost. The loss is detected either because the cluster's revision
+    history does not continue from the backup, or because keys are missing. `why` describes the evidence.
     """
 
     revision: int
     source: Path | str
     why: str
     suspected: str = ""
-    """The `--from` argument that selects the backup. It is set only if data loss is suspected but not proven, because
-    the only evidence is a drop in the key count.
+    """The `--from` argument that selects this backup. It is set only for a suspected loss, where the only evidence is a
+    drop in the key count.
     """
 
 
@@ -198,8 +198,8 @@ class LostKeys:
     has_same_names: bool = False
     """Whether two aescbc keys in `text` have the same name."""
     shadowed: int = 0
-    """The number of values for which the API server uses the wrong decryption key, because two keys have the same name.
-    Set only if no key is missing.
+    """The number of values that the API server decrypts with the wrong key because two encryption keys have the same
+    name. This is set only if no encryption key is missing.
     """
 
 
@@ -384,8 +384,8 @@ class Facts:
     repositories: tuple[str, ...] = ()
     earlier: Maybe[EarlierHistory | None] = None
     is_empty: Maybe[bool] | None = None
-    """Whether etcd contains only the keys that a control plane creates by itself. Checked only if etcd's data directory
-    is not mounted from the host.
+    """Whether etcd is effectively empty, meaning that it contains only the keys that a new control plane creates. This
+    is checked only if etcd's data directory is not mounted from the host.
     """
     last_backups: tuple[LastBackup, ...] = ()
     """This host's latest backup of its etcd at each destination."""
@@ -404,7 +404,9 @@ class Facts:
     unused_peer_port: int | None = None
     """The peer port of this host's etcd, set only if no other member is connected to it."""
     dropping_rule: str = ""
-    """A firewall rule on this host that blocks new connections from the other members. It is shown only on the fact sheet."""
+    """A firewall rule on this host that blocks new connections from the other members. It appears only in `doctor`'s
+    table of readings.
+    """
     lost_connections: Maybe[Mapping[str, int]] = field(default_factory=dict)
     """The number of failed connection attempts to each member, by name, for members that are only intermittently reachable."""
     compared: Maybe[ClusterState] | None = None
@@ -464,8 +466,8 @@ class Facts:
 
     @property
     def selected_dir(self) -> Path | None:
-        """The data directory that distinguishes the examined etcd from other instances, so that their journals can be
-        ignored. It is set only if etcd was started manually or the host has several instances.
+        """The data directory of the examined etcd, used to ignore the journals of other etcd instances. It is None
+        unless etcd was started manually or the host has several instances.
         """
         if self.kind is InstallationKind.MANUAL:
             return self.data_dir
@@ -621,9 +623,7 @@ class Facts:
 
     @property
     def is_api_server_down(self) -> bool:
-        """Whether this host's API server is down or unhealthy. If it is, the nodes have not yet received the data that
-        is currently in etcd.
-        """
+        """Whether this host's API server is down or unhealthy. In that case, etcd's current data has not yet reached the nodes."""
         if self.api_server is None:
             return self.moved_api_manifest is not None
         return not is_working(self.api_server.ready)

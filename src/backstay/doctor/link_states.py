@@ -64,9 +64,11 @@ def _state_of(link: Link, faults: Sequence[ProvenFault], facts: Facts) -> LinkSt
 
 
 def _why_broken(link: Link, faults: Sequence[ProvenFault], facts: Facts) -> str:
-    """Describe how one layer, such as the API server or the etcd process, was seen to fail. The text gives the
-    observation, not the conclusion that a diagnostic rule drew from it. Return an empty string if the layer has no
-    faults, or only risks that are not errors.
+    """Describe the failure that was observed in one layer, such as the API server or the etcd process. The text does
+    not include the diagnosed cause.
+
+    Return an empty string if the layer has no faults. A risk of a future outage counts only if it is classified as an
+    error.
     """
     server = facts.api_server
     rules = [fault.rule for fault in faults]
@@ -93,8 +95,8 @@ def _why_broken(link: Link, faults: Sequence[ProvenFault], facts: Facts) -> str:
 def _fact_of(fault: ProvenFault, facts: Facts) -> str:
     """Describe a fault in one line.
 
-    The finding's subject (what the finding is about) is normally omitted, because it is usually just a file or log. For
-    delays and unreachable members, the subject identifies the affected member, so it is included.
+    For a slow or unreachable member, the line includes the finding's subject, because that identifies the member. For
+    other faults the subject is omitted, because it is usually only the name of a file or log.
     """
     if fault.role is Role.DELAY or fault.rule.cause == quorum.unreachable.cause:
         return fault.proof.sentence

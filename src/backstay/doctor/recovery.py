@@ -122,8 +122,8 @@ def _start_kubelet(facts: Facts) -> Advice | None:
 
 
 def _choose_data(own: MemberState, state: ClusterState, facts: Facts) -> Advice:
-    """Return the advice for a host that cannot be fixed by rejoining the cluster. The advice normally leaves it to
-    `recover` to choose a backup, because `doctor` has not compared the backups.
+    """Return the advice for a host that cannot be fixed by rejoining the cluster. `doctor` has not compared the
+    backups, so the advice normally lets `recover` choose which backup to restore.
     """
     way, other = choose_member_recovery(state, [peer.name for peer in facts.peers])
     match way:
@@ -351,8 +351,8 @@ def _or_start_empty(task: str, facts: Facts) -> str:
 
 
 def _may_have_source(facts: Facts) -> bool:
-    """Check whether `recover` might find a source that `doctor` does not read, such as a repository or the readable
-    pages of a corrupt database.
+    """Check whether `recover` might find data to restore in a place that `doctor` does not read, such as a backup
+    repository or the readable pages of a corrupt database.
     """
     has_pages = isinstance(facts.stored, StoredFacts) and facts.stored.inspection is not None
     return bool(facts.repositories or facts.last_backups or facts.newest_backup or has_pages)
@@ -375,8 +375,8 @@ def _restore_beside(facts: Facts, source: RestoreSource | None, *, is_in_use: bo
             etcd_log(facts),
         )
     why = "this writes a new directory and leaves the old one unchanged"
-    # A backup from before the data loss is on hold, so restore from the repository. The latest backup file would not
-    # help, because it contains only what etcd is already serving.
+    # etcd is responding but has lost data, so restore the backup that is on hold from before the loss. The latest
+    # backup file would not help, because it contains only the data that etcd still has.
     if facts.own_answer is not None and _held_before_losses(facts):
         return _restore_from_repository(facts, target, why)
     if source is None and facts.newest_backup is not None:
@@ -406,8 +406,10 @@ def _restore_beside(facts: Facts, source: RestoreSource | None, *, is_in_use: bo
 
 
 def _restore_from_repository(facts: Facts, target: Path, note: str) -> Advice:
-    """Return the command that restores from a repository. After data loss, the backup protected by the retention hold
-    is used, because the latest backup may be of the wiped etcd.
+    """Return the command that restores a backup from a repository.
+
+    If etcd has lost data, the latest backup may have been taken after the loss. The command then restores the earlier
+    backup that was placed on hold.
     """
     if isinstance(facts.breaks, Unknown):
         return facts.breaks
@@ -465,8 +467,8 @@ def ask_the_others(facts: Facts) -> Decision:
     )
     if not _is_damaged(facts) or first.listens or facts.installation is None or not facts.is_recoverable:
         return Decision(task, doctor_on(first.host, facts), unknown)
-    # This host's data is corrupt, so send the operator to another host. Choose the next one in alphabetical order, so
-    # that hosts with corrupt data cannot refer to each other in a loop.
+    # This host's data is corrupt, so tell the operator to run doctor on another host. Pick the next host in
+    # alphabetical order, so that two hosts with corrupt data do not send the operator back and forth.
     task = advice(
         "{}run doctor on {} and follow its advice to start etcd. If the data there is also corrupt, run `sudo "
         "backstay recover --look` on each host. Then pass each output line to doctor on this host with --seen LINE "
@@ -505,8 +507,10 @@ def _is_damaged(facts: Facts) -> bool:
 
 
 def from_survivors(facts: Facts) -> tuple[str, Advice]:
-    """Return a summary and the next step for recreating the cluster on the host with the most recent data. The decision
-    is based on the one-line summary of each host's data that the operator passed with `--seen`.
+    """Return a summary and the next step for recreating the cluster on the host that has the most recent data.
+
+    The hosts are compared using the `--seen` options that the operator passed. Each option is a one-line description of
+    one host's data.
     """
     lines: dict[str, Survivor] = {}
     for line in facts.survivors:
@@ -520,8 +524,8 @@ def from_survivors(facts: Facts) -> tuple[str, Advice]:
         first = _next_to_stop(
             [*running, *(one for one in members if lacks_data(one) and not lines[one.name].stands_by)]
         )
-        # Putting a host on standby for another host is a binding choice of where the new cluster will be created. A
-        # member without data is therefore only told to choose a specific host if no other member can have data.
+        # `--stand-by --for` commits a host to the member that will create the new cluster. If several members may have
+        # data, the best one is not known yet, so omit `--for` when stopping a member that has no data.
         has_rival = first not in running and sum(not lacks_data(member) for member in members) > 1
         return summary, _stand_by(lines[first.name], "" if has_rival else running[0].name, facts)
     empty = (Source.of_member(one.host, at_revision(one.revision)) for one in members if one.revision == FIRST_REVISION)
@@ -545,16 +549,18 @@ def from_survivors(facts: Facts) -> tuple[str, Advice]:
 
 
 def _bootstrap_by_hand(chosen: Survivor, lines: Sequence[Survivor], facts: Facts) -> tuple[str, Advice]:
-    """Return the next step towards creating the new cluster on the `chosen` member's host. Either another host must
-    first vote for it by going on standby, or the recovery can start.
+    """Return a summary and the next step towards creating the new cluster from the `chosen` member.
+
+    The other hosts must first stop etcd with `recover --stand-by`. Once they have done so, the next step is to run the
+    recovery on the chosen member's host.
     """
     host = "this host" if chosen is facts.survivors[0] else chosen.name
     summary = f"The cluster has lost quorum. The best surviving copy of the data is on {host}"
     if not chosen.is_whole:
         summary = "None of the members has intact data, so the cluster must be restored from a backup"
     others = {line.name: line for line in lines if line is not chosen}
-    # A host on standby votes for the member that will bootstrap the new cluster. That member can use at most one vote
-    # from a host that did not specify it with `--for`.
+    # With `--stand-by --for`, a host agrees that a specific member creates the new cluster. At most one host may be on
+    # standby without `--for`, so any further such host must run the command again.
     undecided = [line for line in others.values() if not line.founder]
     free = [line for line in others.values() if not line.stands_by or line in undecided[1:]]
     if free:
@@ -584,7 +590,9 @@ def _stand_by(line: Survivor, founder: str, facts: Facts) -> Command:
 
 
 def continue_alone(facts: Facts, gone: Iterable[str], note: str = "") -> Command:
-    """Return the command that stops this host's etcd and restarts it with its own data, without the members in `gone`."""
+    """Return the command that stops this host's etcd and restarts it from its existing data, with the members listed in
+    `gone` removed from the cluster.
+    """
     source = options("--from", [facts.data_dir] if facts.data_dir is not None else [])
     return suggest(OWN, "{} && sudo backstay recover{}{}", _STAND_BY, source, options("--gone", gone), note=note)
 
@@ -629,8 +637,10 @@ def _best_source(facts: Facts) -> RestoreSource | None:
 
 
 def _file_before_loss(facts: Facts, earlier: EarlierHistory) -> RestoreSource | None:
-    """Return the backup file that revealed the data loss when it was compared with etcd. That file still contains the
-    lost data, whereas a newer backup may have been taken after etcd was wiped.
+    """Return the backup file that still contains the data that etcd has lost, or None.
+
+    This is the file that revealed the loss when it was compared with etcd. A newer backup may have been taken after
+    etcd was wiped.
     """
     intact = [file for file in facts.own_backups if not file.problem]
     proof = (file for file in reversed(intact) if file.path == earlier.source or file.revision == earlier.revision)

@@ -35,8 +35,8 @@ class Check(NamedTuple):
 
 
 class Decision(NamedTuple):
-    """A task that the operator must carry out, with a command that shows the information needed for it. If the task
-    depends on a fact that `doctor` could not determine, `unknown` describes that fact.
+    """A task that the operator must carry out manually, and a command that displays the relevant information. If
+    `doctor` could not determine a fact that the task depends on, `unknown` describes that fact.
     """
 
     task: str
@@ -50,13 +50,14 @@ type Adviser = Callable[[Facts, Finding], Advice]
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """A rule that identifies the cause of a failure in one layer of the dependency chain (`link`). The rule applies if:
-    * at least one finding in `proven_by` is present,
-    * every finding in `needs` is present, and
-    * the `when` condition holds.
+    """A rule that identifies the cause of a failure. `link` is the layer in which the failure occurs, on the request
+    path from kubectl down to the host.
 
-    `explains` lists other findings that result from the same cause. `summary` defaults to the first sentence of the
-    finding's description.
+    The rule applies if the checks reported at least one finding in `proven_by` and all findings in `needs`, and the
+    `when` condition holds.
+
+    `explains` lists other findings that have the same cause. `summary` defaults to the first sentence of the finding's
+    description.
     """
 
     link: Link

@@ -206,8 +206,8 @@ class ProvenFault(Fault):
 
 
 def place_of(rule: Rule) -> Fault:
-    """Return a `Fault` that locates `rule` in the chain of layers that a request depends on. The rule is treated as
-    detecting a cause, not a symptom.
+    """Return a `Fault` that gives the position of `rule` in the diagnosis: its layer (from kubectl down to the host)
+    and its rank within that layer. The role is always `CAUSE`.
     """
     return Fault(link=rule.link, role=Role.CAUSE, rank=RULES.index(rule))
 

@@ -45,12 +45,12 @@ def repair(
     edit: Callable[[Draft], bool] = lambda draft: True,
     keys_from: Path | None = None,
 ) -> Advice:
-    """Build a repair that changes etcd's `settings`, applies `edit` to its files, runs `steps` and restarts etcd. If an
-    edit is not possible, return manual instructions instead.
+    """Build a repair that changes etcd's `settings`, applies `edit` to its files, runs `steps` and restarts etcd. If
+    the files cannot be edited, return manual instructions instead.
 
-    If etcd has lost its data, a restart would create a new, empty cluster. To prevent this, the repair also sets
-    `--initial-cluster-state=existing`. It does not set the flag if etcd may be starting for the first time, or if the
-    repair takes the data from the path `keys_from`.
+    An etcd that has lost its data would create a new, empty cluster when restarted, so the repair then also sets
+    `--initial-cluster-state=existing`. This is skipped if etcd may be starting for the first time, or if the repair
+    gives it the data in the directory `keys_from`.
     """
     if isinstance(facts.stored, Unknown):
         return facts.stored
@@ -58,8 +58,8 @@ def repair(
     # A repair cannot start an etcd that is run manually.
     if etcd is None or (etcd.start_command and not etcd.process):
         return by_hand(facts, proof)
-    # A cluster that is configured with several members and has never been backed up may not have started yet, so a
-    # missing WAL does not imply data loss.
+    # A missing WAL does not always mean data loss. If a multi-member cluster has never been backed up, it may not have
+    # started yet.
     is_first_start = facts.is_new or (etcd.member_count > 1 and not facts.remembered_members)
     would_bootstrap = facts.has_no_log and not is_first_start and keys_from is None
     draft = Draft(facts.root, etcd)
@@ -94,9 +94,8 @@ def forbid_new_cluster(facts: Facts) -> Advice | None:
 
 
 def choose_manifest(program: str, facts: Facts) -> Decision | None:
-    """Ask the operator to pick the correct static pod manifest if several different ones were found for the component
-    `program`. Returns that decision, or None if there is nothing to pick. The choice matters because an old manifest
-    may run an older version.
+    """Return a request for the operator to choose the correct static pod manifest for `program`, or None unless several
+    different manifests were found. The choice matters because an old manifest may run an older version.
     """
     if not (paths := facts.differing_manifests.get(program)):
         return None
@@ -258,8 +257,8 @@ def has_no_service(facts: Facts) -> bool:
 
 
 def _completes_majority(facts: Facts) -> bool:
-    """Check whether starting this member would result in a majority of running members. etcd notifies systemd that it
-    is ready only after that.
+    """Check whether the cluster would have quorum once this member has started. Until it has quorum, etcd does not
+    notify systemd that it is ready.
     """
     return 2 * sum(peer.listens for peer in facts.peers) >= len(facts.peers)
 

@@ -124,8 +124,8 @@ class Signature:
 
     @property
     def is_about_network(self) -> bool:
-        """Whether the message may explain why members cannot connect to each other. This is assumed for every signature
-        that sets `beside`.
+        """Whether this log message may explain why members cannot connect to each other. This is always true for a
+        signature that requires additional words in the line (`beside`).
         """
         return bool(self.beside) or self.proves in (
             NAME_UNRESOLVED,
@@ -198,11 +198,11 @@ def _has_served(facts: Facts) -> bool:
 
 
 def _has_failed_at_start(facts: Facts) -> bool:
-    """Check whether one of the unit's commands failed during startup. This means either before etcd's latest start, or
-    after etcd was ready but before systemd considered the unit started.
+    """Check whether one of the systemd unit's commands failed during startup.
 
-    A failed `ExecStop=` does not count, although systemd reports it with the same message. Nor does a command that
-    failed while waiting for an etcd that had no leader.
+    The command must have failed either before etcd's latest start, or after etcd was ready but before systemd marked
+    the unit as started. This excludes a failed `ExecStop=`, which systemd reports with the same message. It also
+    excludes a command that failed while waiting for an etcd without a leader.
     """
     steps = _steps(facts)
     while steps[-1:] == ["Starting "]:  # Ignore systemd's retry attempts.
@@ -334,8 +334,8 @@ ABOUT_FILES = (
     *(FEW_FILES, THREADS_REFUSED, PROGRAM_UNUSABLE, PROGRAM_INCOMPATIBLE),
     *(NOTICE_IGNORED, UNIT_COMMAND_FAILED, PROCESSOR_UNSUPPORTED),
 )
-"""The findings for which an old log message may no longer be valid evidence. A message does not confirm these findings
-if etcd's settings, certificates, binary or file ownership have changed since it was logged.
+"""The problems that may have been fixed since they were logged. A log message about one of them is not treated as
+evidence if etcd's settings, certificates, binary or file ownership have changed since then.
 """
 
 _FAILS = KUBELET_FAILS

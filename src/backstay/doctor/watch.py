@@ -161,8 +161,8 @@ def _absences(facts: Facts) -> Iterator[Finding]:
 def _failure_of(member: Member, live: LiveFacts) -> str:
     """Describe how this host's request to `member` failed.
 
-    Return an empty string in two cases that are not failures of the member: it responded but denied access, or it has
-    client URLs but this host did not query them.
+    Return an empty string if the member responded, even if it denied access. The result is also empty if the member
+    advertises client URLs but this host did not try any of them.
     """
     failed = [one for one in live.healths if one.problem and not isinstance(one.problem, process.REFUSALS)]
     own = [one.problem for one in failed if share_an_endpoint([str(one.endpoint)], member.client_urls)]
@@ -203,10 +203,10 @@ def _differences(facts: Facts, hashes: HashHistory) -> Iterator[Finding]:
 
 
 def _refusals(facts: Facts) -> Iterator[tuple[Finding, float]]:
-    """Yield a finding for each member that rejects backstay's credentials, but only if no member returned its status.
-    etcd's health is unknown in that case.
+    """Yield a finding for each member that rejects backstay's credentials.
 
-    A wrong password does not trigger an alert here because the backup alert already covers it.
+    Rejections are reported only if no member returned its status, because etcd's health is then unknown. A wrong
+    password does not trigger an alert here, because the backup alert already covers it.
     """
     if facts.live is None or facts.live.statuses:
         return

@@ -167,8 +167,8 @@ def durable_directory(disk: Disk, final: Path, *, mode: int = 0o700) -> Iterator
 
 
 def _tidy(final: Path) -> None:
-    """Remove temporary files that killed processes left next to `final`. This is skipped if the parent directory is
-    itself temporary, because it cannot contain any.
+    """Remove temporary files that killed processes left in the directory of `final`. A directory that is itself
+    temporary is skipped, because it cannot contain such leftovers.
     """
     if not is_temporary(final.parent):
         remove_leftovers(final.parent)

@@ -23,8 +23,8 @@ _MOST_BUFFERS = 1000  # Must be below IOV_MAX (1024 on Linux and macOS).
 _PIECE_BYTES = 128 << 10
 """The maximum size of a single `writev` call.
 
-Larger writes are up to one second per gigabyte slower, because Linux allocates larger blocks of memory for them and can
-rarely reuse recently freed pages.
+Larger writes add up to one second per gigabyte. Linux allocates larger blocks of memory for them, so it can rarely
+reuse recently freed pages.
 """
 
 

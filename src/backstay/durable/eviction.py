@@ -44,10 +44,10 @@ def _limit_in(settings: KubeletSettings, total_bytes: int, default_percent: int)
 def _thresholds(
     settings: KubeletSettings, field: str, flag: str, defaults: Mapping[str, object]
 ) -> Mapping[str, object]:
-    """Return the effective hard or soft eviction thresholds.
+    """Return the kubelet's effective hard or soft eviction thresholds.
 
-    A flag or configuration file replaces all thresholds of that kind, including those that it does not specify. Drop-in
-    files and files that set `mergeDefaultEvictionSettings` are merged instead.
+    A flag or configuration file normally replaces the whole set of thresholds, so any threshold that it omits is unset.
+    Drop-in files and files that set `mergeDefaultEvictionSettings` override only the thresholds that they specify.
     """
     if flag in settings.flags:
         return dict(re.findall(r"([^,<]+)<([^,]+)", settings.flags[flag]))
@@ -70,7 +70,8 @@ def _is_watched(directory: Path, root: Path) -> bool:
     watched = []
     if any(os.path.isdir(root / path) for path in _KUBELETS):
         watched = [mount_of(root / path) for path in (*_KUBELETS, *_IMAGES)]
-    # These directories are not visible inside a pod, but the pod's /etc/hosts is mounted from the kubelet's directory.
+    # Inside a pod, the kubelet's directories are not visible. The pod's /etc/hosts is mounted from one of them, so use
+    # it to identify the kubelet's file system.
     hosts = mount_of(root / "etc/hosts")
     if hosts is not None and hosts.source_path.endswith("/etc-hosts"):
         watched.append(hosts)

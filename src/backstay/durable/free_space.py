@@ -36,12 +36,13 @@ def require_room(
     count_free: FreeBytes | None = None,
     can_wait: bool = False,
 ) -> int | None:
-    """Raise `TargetFull` if `directory`, or its nearest existing parent, does not have `needed_bytes` free. `what`
-    describes the data in the error message.
+    """Check that `directory` has `needed_bytes` of free space. Return the free space, or `None` if it is unknown.
 
-    The error is also raised if `grant_room` rejects the request, or if `largest_file_bytes` exceeds the file size limit
-    of this process. Return the free space, or `None` if it is unknown. Temporary files left by killed processes count
-    as free space because the next write removes them.
+    Raises `TargetFull` if there is not enough space, if the space is reserved (see `grant_room`), or if
+    `largest_file_bytes` exceeds this process's file size limit. `what` describes the data in the error message.
+
+    If `directory` does not exist yet, its nearest existing parent is checked. Temporary files left by killed processes
+    count as free space, because the next write removes them.
     """
     existing = next(
         ancestor for ancestor in (directory.absolute(), *directory.absolute().parents) if file_status.is_dir(ancestor)

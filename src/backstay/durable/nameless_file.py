@@ -30,8 +30,8 @@ class NamelessFile(io.FileIO):
     """An anonymous temporary file that starts in memory and moves to the disk of `directory` as it grows. Methods may
     raise `OSError`.
 
-    The file descriptor remains valid after the move, but duplicates of it still refer to the old file. A caller that
-    bypasses `write` must therefore choose the location first, with `require`, `expect` or `move_to_disk`.
+    The move keeps the file descriptor valid, but any duplicate of the descriptor still refers to the old file. Before
+    writing by any means other than `write`, settle the file's location with `require`, `expect` or `move_to_disk`.
     """
 
     def __init__(self, directory: Path) -> None:
@@ -135,10 +135,11 @@ class DrillDisk(LocalDisk, Closing):
         self._next: NamelessFile | None = None
 
     def require_database(self, directory: Path, size: int, *, beside_bytes: int = 0) -> None:
-        """Reserve the next file for the database, and check that there is space for it and for `beside_bytes` of other
-        files. Raise `TargetFull` if there is not.
+        """Check that there is space for a database of `size` bytes and for `beside_bytes` of other files. Raise
+        `TargetFull` if there is not.
 
-        The caller must create the database before any other file.
+        This also allocates the anonymous file for the database. It is used for the next file that is created, so the
+        caller must create the database first.
         """
         self._next = self._new_file(directory)
         self._next.require(size, "the restore test database", can_wait=True)

@@ -65,8 +65,8 @@ def _remove_substitute(path: Path) -> None:
 def _substitute_of(path: Path, *, creates: bool = False) -> Path | None:
     """Return the fallback path in shared memory for the state file at `path`.
 
-    The name is derived partly from the modification time of an ancestor directory. If the state directory is deleted
-    and recreated, the name changes, so old fallback files are not reused.
+    Old fallback files must not be reused if the state directory is deleted and recreated. The name therefore depends on
+    the modification time of an ancestor directory as well as on `path`.
     """
     if (directory := private_directory(creates=creates)) is None:
         return None

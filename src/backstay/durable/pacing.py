@@ -57,9 +57,9 @@ def freed_in_steps(file: Path) -> Iterator[None]:
 
 
 def _shrink_unused(descriptor: int) -> None:
-    """Truncate a deleted file in steps, unless it still has a hard link or is open elsewhere.
+    """Truncate a deleted file gradually, unless it still has a hard link or is open elsewhere.
 
-    A write lease is used to detect other users, because the kernel refuses it if the file is open elsewhere.
+    To find out whether the file is open elsewhere, this requests a write lease, which the kernel refuses in that case.
     """
     status = os.fstat(descriptor)
     if status.st_nlink:

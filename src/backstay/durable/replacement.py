@@ -20,10 +20,10 @@ _SHARED_DIRECTORY = stat.S_ISVTX | stat.S_IWOTH
 
 
 def replaced_file(path: Path) -> Path:
-    """Return the file to replace when writing to `path`: either `path` itself or the target of its symlinks.
+    """Return the file to replace when writing to `path`. If `path` is a symlink, this is its final target.
 
-    Raises `TargetUnwritable` if a symlink does not point to a regular file, or if it would let another user choose
-    which file this process overwrites. Raises `OSError` for file system errors.
+    Raises `TargetUnwritable` if the target is not a regular file, or if another user could use the symlink to make this
+    process overwrite a file of their choice. Raises `OSError` for file system errors.
     """
     if not file_status.is_symlink(path):
         return path

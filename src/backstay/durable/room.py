@@ -19,10 +19,10 @@ from backstay.runtime.memory import available_memory, is_in_memory
 from backstay.text.values import size_text
 
 NOTE_BYTES = 64 << 10
-"""The size up to which a file is exempt from the space check, unless it contains backup data.
+"""The maximum size of a file that is written without a free space check. This exemption does not apply to backup data.
 
-Without its small state files, backstay could not back up to another disk, send an alert or delete old backups when the
-disk is nearly full.
+backstay must be able to write its small state files on a nearly full disk. Otherwise, it could not back up to another
+disk, send an alert or delete old backups.
 """
 ALWAYS_IN_MEMORY_BYTES = 4 << 20
 """The size up to which a temporary file is treated as ordinary process memory."""
@@ -61,8 +61,8 @@ def etcd_reserve(total_bytes: int) -> int:
 
 
 def spare_memory(held_bytes: int = 0) -> int:
-    """Return the size to which an in-memory file may grow. `held_bytes` is its current size. The limit leaves enough
-    memory for up to three such files per process.
+    """Return the maximum size for an in-memory file that currently holds `held_bytes`. The limit is low enough for a
+    process to have three such files at once.
     """
     return max(0, available_memory() + held_bytes - _UNTOUCHED_MEMORY_BYTES) // 4
 
@@ -71,9 +71,9 @@ def grant_room(target: Path | int, size: int, *, can_wait: bool = False) -> None
     """Check that there is enough space to write `size` more bytes to `target`, a directory or file descriptor. Raise
     `RoomRefusedError` if there is not.
 
-    Set `can_wait` if the write can be postponed. The write is then also refused if it would take free space below the
-    kubelet's eviction threshold. This extra check is skipped if free space is already below the threshold, because
-    waiting would not help.
+    Set `can_wait` if the write can be postponed. Such a write is also refused if it would take free space from above
+    the kubelet's eviction threshold to below it. If free space is already below the threshold, postponing the write
+    would not help.
     """
     if _repairs or size <= 0:
         return

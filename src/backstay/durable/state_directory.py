@@ -34,8 +34,8 @@ class StateDirectory:
         self.path = path
 
     def repository(self, repository_id: str) -> Path:
-        """Return the directory for a repository's local state: this host's keys, what it has seen in the repository,
-        and the change archive spools.
+        """Return the directory for this host's local state about a repository. It contains the host's keys, a record of
+        the repository contents that the host has seen, and archived changes that are waiting to be uploaded.
         """
         return self.path / repository_id
 
@@ -66,8 +66,8 @@ class StateDirectory:
         return self.path / "changes-cache" / repository_id
 
     def secrets_of(self, configuration_file: Path) -> Path:
-        """Return the directory for the private keys and secret files of `configuration_file`. It is used when that file
-        is inside a git working tree.
+        """Return the directory that stores the private keys and other secrets for `configuration_file` if that file is
+        inside a git working tree.
         """
         digest = hashlib.sha256(os.fsencode(configuration_file)).hexdigest()
         return self.secrets / f"{configuration_file.stem}-{digest[:8]}"
@@ -89,7 +89,9 @@ class StateDirectory:
 
     @property
     def key_custody(self) -> Path:
-        """The record of the private key files that this host has or once had, and of the keys for which a copy has been tested."""
+        """The record of this host's current and former private key files. It also lists the keys of which a copy has
+        been tested.
+        """
         return self.path / "key-custody"
 
     @property
@@ -99,13 +101,15 @@ class StateDirectory:
 
     @property
     def confirmed_marks(self) -> Path:
-        """The directory with an empty file for each backup whose deletion an operator has requested on this host."""
+        """The directory that records which backups an operator has asked to delete on this host, with one empty file
+        per backup.
+        """
         return self.path / "confirmed-marks"
 
     @property
     def fingerprints(self) -> Path:
-        """The directory that stores a fingerprint (revisions and hashes) of each of the latest backups, by cluster and
-        destination. Fingerprints are compared to detect data loss.
+        """The directory that stores the revisions and hashes of the latest backups, by cluster and destination.
+        backstay compares these summaries (fingerprints) to detect data loss.
         """
         return self.path / "history"
 
@@ -116,9 +120,8 @@ class StateDirectory:
 
     @property
     def absent_disks(self) -> Path:
-        """The state directory for plain backup files whose disk is not currently mounted. It keeps a summary
-        (fingerprint) of each such backup, so that the backup can be compared with a later one when the disk is mounted
-        again.
+        """The directory that keeps the revisions and hashes of plain backup files while their disk is not mounted. They
+        allow such a backup to be compared with a later one once the disk is mounted again.
         """
         return self.path / "absent"
 
@@ -185,7 +188,9 @@ class ClusterDirectory:
 
     @property
     def unfinished_deployment(self) -> Path:
-        """A marker file that exists from the first change made by `deploy systemd --start` until the units have started."""
+        """A marker file for an unfinished deployment. It exists from the time when `deploy systemd --start` makes its
+        first change until the units have started.
+        """
         return self.path / "unfinished-deployment"
 
     def archive_lock(self, copy: str) -> Path:
@@ -193,7 +198,9 @@ class ClusterDirectory:
         return self.path / f"lock-archive-{copy}"
 
     def attempt(self, role: str) -> Path:
-        """Return the file that records when the current attempt started. The file remains if the process is killed."""
+        """Return the file that records when the current backup or maintenance run started. The file is left behind if
+        the process is killed.
+        """
         return self.path / f"attempt-{role}"
 
     def alert(self, topic: str) -> Path:
@@ -212,8 +219,8 @@ class ClusterDirectory:
     def etcd_alert(self) -> Path:
         """The state file of the etcd health alert.
 
-        Its name deliberately lacks the usual prefix. With that prefix, backstay 0.6.0 would load the alert but would
-        never be able to resolve it.
+        Its name deliberately does not have the prefix of the other alert files. backstay 0.6.0 loads every file with
+        that prefix, but would never be able to resolve this alert.
         """
         return self.path / "etcd-alert"
 
@@ -224,14 +231,16 @@ class ClusterDirectory:
 
     @property
     def corruption_checks(self) -> Path:
-        """The file that records when each repository was last checked for new evidence of corruption, and a digest of
-        that evidence.
+        """The file that records when each repository was last checked for new signs of corruption, and a digest of the
+        signs that were found.
         """
         return self.path / "corruption-checks"
 
     @property
     def auth(self) -> Path:
-        """The file that records etcd's last known auth revision (users and roles) and whether a backup contains it."""
+        """The file that records the last known revision of etcd's users and roles (the auth revision), and whether that
+        revision has been backed up.
+        """
         return self.path / "auth"
 
     @property
@@ -271,7 +280,7 @@ class ClusterDirectory:
 
     @property
     def record_spool(self) -> Path:
-        """The queue of entries about scheduled runs that are waiting to be written to a repository's activity record."""
+        """The queue of audit log entries about scheduled runs that have not been written to a repository yet."""
         return self.path / "unrecorded"
 
     @property
@@ -281,7 +290,7 @@ class ClusterDirectory:
 
     @property
     def accepted_losses(self) -> Path:
-        """The path at which this host records the data losses that the operator has acknowledged. The record is needed
-        for repositories that were unavailable at the time of the acknowledgement.
+        """The local record of the data losses that the operator has acknowledged. It is needed because a repository may
+        be unavailable when the operator acknowledges a loss.
         """
         return self.path / "accepted-losses"

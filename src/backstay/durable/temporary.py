@@ -144,8 +144,8 @@ def _kernel() -> str:
 
 
 def _lock(descriptor: int) -> None:
-    # Ignore the error if the file system does not support locks. Another process removes a temporary file only after
-    # locking it, which fails there too, so the file is still safe.
+    # Ignore the error if the file system does not support locks. The file is still safe from cleanup, because another
+    # process would have to lock it before removing it, and that would fail too.
     with contextlib.suppress(OSError):
         fcntl.flock(descriptor, fcntl.LOCK_EX)
 

@@ -38,7 +38,9 @@ class Alert(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """The alert routing for a finding. By default, a finding is reported by the health assessment that follows a scheduled run."""
+    """The settings that control how a finding is alerted on. By default, the health assessment that follows each
+    scheduled run reports the finding.
+    """
 
     alert: Alert | None = Alert.VERDICT
     """The alert that reports the finding, or `None` if the finding only duplicates an existing alert."""
@@ -47,12 +49,12 @@ class Route:
     is_urgent: bool = False
     """Whether the finding is reported even while backups are failing, which normally suppresses other findings."""
     is_immediate: bool = False
-    """Whether the finding is reported as soon as it is first detected. This is set for findings that cannot be a side
-    effect of a storage backend restart.
+    """Whether the finding is reported the first time that it is detected. This is set if a restart of the storage
+    backend could not cause the finding as a temporary side effect.
     """
     is_in_storage: bool = False
-    """Whether `status` detects this problem by inspecting the repositories itself. If so, it ignores what this host's
-    last scheduled run reported about the problem.
+    """Whether `status` checks the repositories directly for this problem. If so, `status` uses its own result instead
+    of the result of this host's last scheduled run.
     """
 
 

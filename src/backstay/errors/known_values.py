@@ -16,8 +16,8 @@ from typing import NamedTuple, TypedDict, Unpack
 
 
 class Subjects(TypedDict, total=False):
-    """The cluster, repository, file and other things that the current command operates on, written as the user would
-    type them. A value is empty if the command operates on several things of that kind.
+    """The targets of the current command, such as its cluster, repository or file, written as the user would type them.
+    A field is empty if the command has several targets of that kind.
     """
 
     cluster: str
@@ -33,12 +33,12 @@ class Subjects(TypedDict, total=False):
     local_cluster: str
     """The directory of a cluster created by `backstay cluster up`."""
     download: tuple[str, str]
-    """The path of a temporary local copy of a file in a bucket, and the URL of that file."""
+    """For a file that was downloaded from a bucket, the path of the temporary local copy and the original URL."""
 
 
 class Shell(NamedTuple):
-    """The environment in which a suggested command will be run. It includes the options that make the suggested command
-    act on the same target as the current one.
+    """The environment in which the user will run a suggested command. This includes any options that the suggestion
+    needs to act on the same target as the current command.
     """
 
     program: str = "backstay"
@@ -58,8 +58,8 @@ class Shell(NamedTuple):
     owns_etcd: bool = False
     """Whether this user started etcd manually and therefore does not need sudo to access its files and backups."""
     shorten: Callable[[str, str, str], str] | None = None
-    """A function that takes `config`, a command and its arguments, and removes the arguments that the configuration
-    already implies.
+    """A function that shortens a suggested command by removing the arguments that the configuration file makes
+    redundant. It is called with `config`, the command name and the arguments.
     """
 
     def path_of(self, program: str) -> str:
@@ -93,8 +93,10 @@ def current_shell() -> Shell:
 
 @contextmanager
 def known(**subjects: Unpack[Subjects]) -> Iterator[None]:
-    """Fill in these values, such as the cluster or repository name, in any command that backstay suggests within the
-    `with` block. Blocks may exit in any order, and on a different thread from the one that entered them.
+    """Use `subjects`, such as the cluster or repository name, to fill in the placeholders of any command that backstay
+    suggests within the `with` block.
+
+    The blocks do not have to be nested: they may exit in any order, and on any thread.
     """
     _subjects.set((*filter(None, _subjects.get()), subjects))
     try:

@@ -238,7 +238,8 @@ class LockUnsupported(BackstayError):
 
 
 def is_refusal(problem: BackstayError) -> bool:
-    """Check whether the request might succeed after reopening the storage backend with the current credentials.
+    """Check whether `problem` may mean that the storage server rejected the credentials. If so, reopening the backend
+    with the current credentials might help.
 
     Several error types qualify because servers reject an unknown access key in different ways. Some return a custom
     error, and others report that the bucket does not exist.

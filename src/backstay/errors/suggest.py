@@ -59,8 +59,8 @@ _SUBJECTS = {
     "pki show DIR": "certificates",
     "--directory DIR": "local_cluster",
 }
-"""Maps each placeholder in a suggested command to the `Subjects` field, if any, that supplies its value. A placeholder
-is filled in only if it follows an option or is the first argument of a backstay command.
+"""Maps each placeholder in a suggested command, such as DIR, to the `Subjects` field that supplies its value, if there
+is one. A placeholder is filled in only where it is the value of an option or the first argument of a backstay command.
 """
 
 WITH_STATE = frozenset((
@@ -73,8 +73,8 @@ WITH_CONFIG = frozenset(("config add", "config check", "config explain"))
 """The commands that accept `--config` but not `--state-dir`."""
 _ONLY_PRINTING = frozenset(("deploy dashboard", "deploy rules"))
 _COMPLETE_ALONE = frozenset(("backup", "config check", "hold list", "list", "recover", "run", "status"))
-"""The commands that are complete suggestions even without arguments. Any other command except `doctor` is treated as a
-mention rather than a suggestion if it appears without arguments.
+"""The commands that are meant to be run as they are when a message contains them without arguments. If another command
+has no arguments, the message is assumed to be only referring to it by name. `doctor` is handled separately.
 """
 _NOT_OF_THIS_HOST = frozenset(("--help", "--help-all", "--hosts", "--statefulset"))
 _SELECT_ETCD = frozenset(("--help", "--help-all", "--statefulset", "--data-dir", "--snapshot", "--endpoints"))
@@ -118,9 +118,9 @@ class _Literal(NamedTuple):
 
 
 class _Sudo(NamedTuple):
-    """A `sudo` prefix. `variables` lists the environment variables to preserve.
+    """A `sudo` prefix that preserves the environment variables listed in `variables`.
 
-    The following command is rendered without a second `sudo`, because that would drop these variables.
+    The command after the prefix does not get a `sudo` of its own, because a second `sudo` would drop these variables.
     """
 
     variables: str = ""

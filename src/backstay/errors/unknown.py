@@ -31,7 +31,7 @@ type Maybe[T] = T | Unknown
 def known[T](facts: Maybe[tuple[T, ...]]) -> tuple[T, ...]:
     """Return `facts`, or an empty tuple if they are unknown.
 
-    An empty result may therefore mean "unknown". Use it to search for evidence, but do not conclude from it that there
-    is none.
+    Use the result only to search for evidence. An empty result does not show that there is no evidence, because the
+    facts may be unknown.
     """
     return () if isinstance(facts, Unknown) else facts

@@ -51,8 +51,8 @@ def part_starts(start: int, newest: int) -> range:
     revision of each.
 
     Consecutive parts overlap by one revision, because compaction may have removed some records from a part's first
-    revision. The last 1,000 revisions do not need a part of their own. A watch that reaches them has caught up, and
-    etcd then no longer pauses between reads.
+    revision. The last 1,000 revisions do not need a separate part, because etcd no longer pauses between reads once a
+    watch has caught up that far.
     """
     return range(start, newest - PART_REVISIONS + 1, PART_REVISIONS - 1)[:MOST_PARTS]
 
@@ -99,8 +99,8 @@ class ChangeStream:
             for start, call in parts:
                 yield from self._batches(call, is_part=True)
                 call.cancel()
-                # The watch delivered fewer revisions than etcd sends in one batch. This server batches differently, so
-                # fall back to a single watch.
+                # Each part is sized to fit one of etcd's batches. If the watch delivered less than a whole part, this
+                # server uses a different batch size, so fall back to a single watch.
                 if self._reached < start + PART_REVISIONS - 1:
                     self._cancel_calls()
                     return
@@ -116,9 +116,9 @@ class ChangeStream:
             self._connection.narrow_windows(_PART_WINDOW)
         requires_leader = self._caller.options.requires_leader
         call = self._connection.open(methods.WATCH.path, seconds=None, token=token, requires_leader=requires_leader)
-        # When watching one part of a backlog, cancel the watch as soon as its second response arrives. The first
-        # response only confirms the watch, and the second contains the events. Without the cancellation, etcd would
-        # keep reading revisions for the watch until the client had consumed that part.
+        # A watch on one part of a backlog needs only two responses: the confirmation and the events. Cancel it as soon
+        # as the second response starts to arrive. Otherwise, etcd would keep reading further revisions until the client
+        # had consumed the part.
         call.read_in_pieces(at_second_answer=_CANCEL if is_part else None)
         self._calls.append(call)
         if self._is_cancelled.is_set():
@@ -132,8 +132,8 @@ class ChangeStream:
     def _batches(self, call: RunningCall, *, is_part: bool) -> Iterator[WatchBatch]:
         """Yield the events from one watch, skipping those that have already been yielded.
 
-        A long backlog is split into parts, each with its own watch. Such a watch (`is_part`) stops after the first
-        response that contains events.
+        Set `is_part` if the watch covers only one part of a long backlog. Iteration then stops after the first response
+        that contains events.
         """
         assert self._connection is not None
         self._connection.widen_window(call)

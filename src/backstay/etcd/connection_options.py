@@ -238,8 +238,8 @@ class ConnectionOptions:
     requires_leader: bool = False
     """Whether a member without a leader should reject calls and cancel watches instead of waiting for a leader."""
     waits_for_ready: bool = False
-    """Whether a call waits until its deadline for an unreachable member to come back, even if that member is the only
-    endpoint. This applies only to members that have responded before.
+    """Whether a call keeps trying an unreachable member until the call's deadline, even if there is only one endpoint.
+    The client waits only for members that have responded before.
     """
 
     def __post_init__(self) -> None:

@@ -30,8 +30,10 @@ def own_urls_first(client_urls: Sequence[str], peer_urls: Sequence[str]) -> list
 def locate_members(
     members: Sequence[Member], options: ConnectionOptions, clock: Clock | None = None
 ) -> dict[MemberId, EndpointHealth]:
-    """Return the health of each member at its best address. A member that does not respond at any address is reported
-    as failed. A member is omitted only if there is no address to try.
+    """Find a working address for each member, and return the member's health at that address.
+
+    A member that does not respond at any address is reported as failed. A member is omitted only if there is no address
+    to try.
     """
     advertised = {member.member_id: list(_advertised(member, options)) for member in members}
     uses = Counter(endpoint for endpoints in advertised.values() for endpoint in endpoints)

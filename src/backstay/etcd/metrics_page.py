@@ -42,8 +42,8 @@ class Metrics:
         return list(dict.fromkeys(labels[label] for labels, _ in self.samples(name) if label in labels))
 
     def count_above(self, histogram: str, limit: float, **wanted: str) -> int:
-        """Return the number of histogram observations that are known to exceed `limit`. These are the observations
-        above the first bucket whose upper bound is at least `limit`.
+        """Return the number of histogram observations that are known to exceed `limit`. If `limit` falls inside a
+        bucket, it is rounded up to that bucket's upper bound.
         """
         bounds = self.label_values(f"{histogram}_bucket", "le")
         if (bound := next((bound for bound in bounds if limit <= float(bound) < math.inf), None)) is None:

@@ -18,10 +18,10 @@ _SECONDS = 5.0
 
 
 def endpoints_in_dns(domain: str, service: str = "", *, needs_tls: bool = False) -> tuple[str, ...]:
-    """Return the members' URLs from DNS, with TLS URLs first, or only TLS URLs if `needs_tls` is set. Raises
-    `EndpointsNotInDns` if there are none.
+    """Return the members' URLs from DNS SRV records, with TLS URLs first. If `needs_tls` is set, only TLS URLs are
+    returned. Raises `EndpointsNotInDns` if there are none.
 
-    An audit event is raised first, so that a lab's audit hook can block names outside the lab.
+    A Python audit event is emitted before the lookup, so that a test environment can block queries for outside names.
     """
     sys.audit("backstay.connect", domain, _DNS_PORT)
     ending = f"-{service}" if service else ""

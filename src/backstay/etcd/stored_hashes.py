@@ -25,7 +25,9 @@ _ANY_KEY = b"\x00"
 
 
 class Agreement(NamedTuple):
-    """The result of comparing member hashes at `revision`. A member that is in neither set was not compared."""
+    """The result of comparing the members' hashes at `revision`. A member that is in neither `same` nor `different` was
+    not compared.
+    """
 
     revision: int
     same: frozenset[MemberId] = frozenset()
@@ -50,11 +52,11 @@ def compare_hashes(revision: int, hashes: Mapping[MemberId, HashKV]) -> Agreemen
 
 
 def hashes_of_earlier_compaction(clients: Mapping[MemberId, Client], revision: int) -> dict[MemberId, HashKV]:
-    """Return the hashes that the members stored at an earlier compaction (not the latest one), without making any
-    member compute a new hash.
+    """Return the hashes that the members stored during an earlier compaction, without making any member compute a new
+    hash. `revision` must not be the latest compaction.
 
-    A member that has restarted since then has lost its stored hashes and returns a "compacted" error. A member that has
-    not yet compacted this revision is skipped, because the request would make it compute the hash.
+    A member that has not compacted `revision` yet is skipped, because it would have to compute the hash. A member that
+    has restarted since the compaction has lost its stored hashes, and responds with a "compacted" error.
     """
 
     def ask(client: Client) -> HashKV | None:

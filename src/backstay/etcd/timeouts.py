@@ -36,8 +36,8 @@ too often.
 """
 
 FAILOVER_KEEPALIVE_TIMEOUT = 3.0
-"""The keepalive timeout for application clients with several endpoints. These clients ping at the minimum interval and
-fail over if a member does not respond within this time.
+"""The keepalive timeout for applications that connect to several endpoints. Their clients ping at the minimum interval,
+and fail over if a member does not respond within this time.
 """
 
 PROGRESS_INTERVAL = 1.0

@@ -15,8 +15,8 @@ class Answer(Enum):
 
 
 class Assessment(NamedTuple):
-    """The results of checking whether a backup is up to date, decryptable and complete. All three are unknown for
-    backups taken by earlier backstay releases.
+    """The results of checking whether a backup is up to date, decryptable and complete. All three results are `UNKNOWN`
+    if an older version of backstay took the backup.
     """
 
     current: Answer = Answer.UNKNOWN

@@ -1,5 +1,5 @@
-"""The kinds of evidence that etcd may have lost data (history breaks), and how each kind is encoded in the reason field
-of a retention hold. See docs/formats/history.md.
+"""Defines the kinds of history break, which is evidence that etcd may have lost data. A break places a backup on hold
+to protect it from deletion, and its kind is encoded in the hold's reason field. See docs/formats/history.md.
 """
 
 from enum import Enum
@@ -8,10 +8,10 @@ _BEFORE_KIND = "after this backup, "
 
 
 class BreakKind(Enum):
-    """The kind of history break (evidence of data loss) that was detected after a backup.
+    """The kind of evidence that etcd may have lost data after a backup (a history break).
 
-    The names and values must never change, because they are stored. They are also public, so they must not contain data
-    from etcd.
+    The names and values are stored with the backups, so they must never change. They are not kept secret, so they must
+    not contain data from etcd.
     """
 
     WENT_BACK = "etcd went back to an earlier revision: it was emptied or restored"
@@ -24,10 +24,9 @@ class BreakKind(Enum):
 
     @property
     def code(self) -> str:
-        """The identifier of this kind of data loss in JSON documents, such as `went-back`.
+        """The code for this kind of data loss in JSON, such as `went-back`.
 
-        `CHANGES_LOST` has no identifier of its own, because backstay 0.9.0 rejects identifiers that it does not know.
-        It shares the identifier of `OTHER_HISTORY`.
+        `CHANGES_LOST` uses the same code as `OTHER_HISTORY`, because backstay 0.9.0 would reject a new code.
         """
         if self is BreakKind.CHANGES_LOST:
             return BreakKind.OTHER_HISTORY.code
@@ -47,8 +46,8 @@ class BreakKind(Enum):
 
     @property
     def is_deletion(self) -> bool:
-        """Whether this history break is only a deletion of keys, with etcd's revision history intact. Such a break is
-        resolved by restoring the keys.
+        """Whether the data was lost only because keys were deleted, and etcd's revision history is intact. Restoring
+        the keys resolves this kind of data loss.
         """
         return self in (BreakKind.KEYS_LOST, BreakKind.ALL_KEYS_LOST)
 
@@ -70,7 +69,7 @@ def encode_hold_reason(kind: BreakKind) -> str:
 
 
 def decode_hold_reason(reason: str) -> BreakKind:
-    """Return the kind of history break encoded in the `reason` of a retention hold. An unknown reason is treated as a
-    confirmed history break.
+    """Return the kind of data loss that is encoded in the `reason` of a retention hold. An unrecognised reason is
+    treated as a confirmed loss (`OTHER_HISTORY`).
     """
     return next((kind for kind in BreakKind if reason.startswith(encode_hold_reason(kind))), BreakKind.OTHER_HISTORY)

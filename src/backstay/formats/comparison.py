@@ -14,21 +14,22 @@ class ComparisonResult(Enum):
     """Nothing indicates that etcd has lost data since the other backup, so the other backup may expire."""
     BREAK = "break"
     REVERTED = "reverted"
-    """The host took the other backup itself but no longer had a local record of it. This indicates that the host's disk
-    was reverted to an earlier state.
+    """The host's disk appears to have been rolled back to an earlier state: the host took the other backup, but no
+    longer had a local record of it.
     """
     NOT_COMPARED = "not compared"
     REPLACES = "replaces"
-    """A repair stored this backup as a replacement for a lost one. The `other` field holds the lost backup's ID, with
-    sequence number 0 if the real number is unknown.
+    """This backup replaces a lost backup and was stored by a repair. The `other` field contains the lost backup's ID.
+    If that backup's sequence number is unknown, the ID contains 0 in its place.
     """
 
 
 class Comparison(NamedTuple):
-    """The result of comparing a backup with another backup, whose ID or file name is in `other`.
+    """The result of comparing a backup with another backup. `other` is the other backup's ID or file name.
 
-    The backups taken with the same state directory form a series. `series` identifies this backup's series, and
-    `number` is its position in it. `series` is empty if the host did not keep a local record of the backup.
+    Backups that are taken with the same state directory are numbered as a series. `series` is the ID of that series,
+    and `number` is this backup's position in it. `series` is empty if the host did not keep a local record of the
+    backup.
     """
 
     outcome: ComparisonResult

@@ -111,8 +111,8 @@ class DirectoryContents:
 
 
 def received_database_name(index: int) -> str:
-    """Return the temporary file name for a database received from the leader. The file keeps this name until it
-    replaces `db`. `index` is the index of the corresponding Raft snapshot.
+    """Return the file name under which etcd stores a database received from the leader, until that file replaces `db`.
+    `index` is the index of the corresponding Raft snapshot.
     """
     return f"{index:016x}.snap.db"
 

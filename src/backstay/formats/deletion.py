@@ -18,8 +18,9 @@ class DeletedKeys:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MassDeletion:
-    """A mass deletion: the keys that are in `backup` but are missing from this host's next backup. When the keys are
-    grouped by namespace, a Namespace object is counted in the namespace that it defines.
+    """A mass deletion: the keys that are in `backup` but are missing from this host's next backup.
+
+    The keys are grouped by resource and namespace. A Namespace object is counted under the namespace of the same name.
     """
 
     backup: str
@@ -27,12 +28,12 @@ class MassDeletion:
     has_objects: bool
     """Whether the deleted keys are objects of a Kubernetes cluster that still exists."""
     is_reported: bool
-    """Whether this deletion is the data loss that the warning reports. This can be false if the backup on hold was
-    taken by another host, which may have taken it after the reported loss.
+    """Whether this is the deletion that triggered the data loss warning. It may be a different deletion if another host
+    took the backup that is on hold, because that backup may have been taken after the reported loss.
     """
     restored: float | None = None
-    """The Unix time of the first backup in which at least 90% of the deleted keys existed again. Keys of workload
-    resources do not count towards this percentage.
+    """The Unix time of the first backup that showed the deleted keys as restored. At least 90% of them must exist
+    again, not counting the keys of workload resources.
     """
 
     @property

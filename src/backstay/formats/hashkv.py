@@ -139,22 +139,23 @@ def hash_kv(
     The records are normally read twice. Memory use is mainly one entry for each user key that has a record at or below
     `at`.
 
-    If `is_compacting` is set, return the hash that etcd stores while compacting at `at`. etcd's set of revisions to
-    keep (`keep`) then also includes the tombstones at `at`, so the special case for an empty set does not apply.
+    If `is_compacting` is set, return the hash that etcd stores while compacting at `at`. This differs only if there are
+    no live keys. etcd normally has no revisions to keep in that case, and treats it specially. During a compaction, it
+    also keeps the tombstones at `at`, so the special case does not apply.
     """
     kept, live = _kept_positions(pages, at, compact_revision)
     if not live and not is_compacting:
-        # There are no live keys, so etcd's set of records to keep is empty, and its algorithm would also hash the
-        # records that a compaction deletes. Select the records again at the compact revision to exclude them.
+        # If there are no live keys, etcd has no records to keep and skips none, so it would even hash records that
+        # compaction deletes. To exclude those, select only the records that were live at the compact revision.
         kept, _ = _kept_positions(pages, compact_revision, compact_revision)
     return feed_hash(pages, at, compact_revision, kept, rule)
 
 
 def _kept_positions(pages: Pages, at: Revision, compact_revision: Revision) -> tuple[bytearray, int]:
-    """Determine which records survive the compaction, and count the user keys that exist at revision `at`.
+    """Determine which records survive compaction, and count the user keys that exist at revision `at`.
 
-    Return the flags and the count. There is one flag for each record at or below the compact revision, in record order.
-    A flag is 1 if the record is a put and is the latest version of its key at revision `at`.
+    The first result has one byte for each record at or below the compact revision, in order. The byte is 1 if the
+    record is a put and is the latest version of its key at revision `at`. The second result is the key count.
     """
     compacted = bytearray()
     newest: dict[bytes, int] = {}
@@ -166,8 +167,9 @@ def _kept_positions(pages: Pages, at: Revision, compact_revision: Revision) -> t
                 return compacted, live
             key = user_key(data, value_start, value_end)
             is_put = value_start - key_start != mvcc.TOMBSTONE_KEY_SIZE
-            # Each key's latest record is packed into one integer. The lowest bit is set for a put. The other bits
-            # contain the record's index in `compacted` plus 1, or 0 if the record is newer than the compact revision.
+            # `newest` describes each key's latest record with a single integer. The lowest bit is set for a put. The
+            # other bits are the record's 1-based index in the `compacted` array, or 0 if the record is newer than the
+            # compact revision.
             before = newest.get(key)
             if before is not None:
                 live -= before & 1
@@ -185,8 +187,8 @@ def _kept_positions(pages: Pages, at: Revision, compact_revision: Revision) -> t
 class HashFeed:
     """An incremental HashKV computation that processes one page at a time.
 
-    `kept` indicates which records at or below the compact revision are still hashed (the `keep` set in the module
-    docstring). It has one byte for each record in that range, in order. None means that the `keep` set is empty.
+    `kept` has one byte for each record at or below the compact revision, in order, which indicates whether to hash that
+    record. It represents the `keep` set described in the module docstring. Pass None if that set is empty.
     """
 
     def __init__(

@@ -33,7 +33,7 @@ class HoldFile(NamedTuple):
 
     @property
     def is_suspicion(self) -> bool:
-        """Whether the hold is for a suspected data loss, based only on a drop in the key count."""
+        """Whether the backup is on hold only because the key count dropped, so that data loss is suspected but not confirmed."""
         return self.kind is not None and self.kind.is_suspicion
 
     @property

@@ -26,18 +26,19 @@ _KIND = 1
 _API_VERSION = 5
 _CONTROLLER = 6
 POD_MARKS = (b'"Pod"', b"\x0a\x03Pod")
-"""Byte patterns for quickly ruling out objects that are not owned by a pod. An object that is owned by a pod contains
-the first pattern if it is JSON, or the second if it is protobuf.
+"""Byte patterns that occur in any object that is owned by a pod: the first for JSON and the second for protobuf. An
+object that contains neither can be ruled out without decoding it.
 """
 
 OwnerReference = Mapping[str, object]
 
 
 def goes_with_pod(owners: Sequence[OwnerReference]) -> bool:
-    """Check whether an object with these owners is garbage-collected along with its pod, as a CiliumEndpoint is.
+    """Check whether an object with these owners is garbage-collected along with its pod, as a CiliumEndpoint is. The
+    deletion of such an object is not counted as additional data loss.
 
-    Deleting such an object does not count as a separate loss. All owners must be pods, because the garbage collector
-    keeps an object that has another owner. The `controller` flag does not affect garbage collection.
+    All owners must be pods, because the garbage collector keeps an object as long as it has another owner. It does not
+    matter which owner is marked as the `controller`.
     """
     return bool(owners) and all((owner.get("apiVersion"), owner.get("kind")) == ("v1", "Pod") for owner in owners)
 

@@ -223,12 +223,12 @@ def decode_conf_state(data: bytes) -> ConfState:
 
 
 def fields(data: bytes, known: dict[int, int], subject: str) -> list[tuple[int, int | bytes]]:
-    """Return (number, value) for each field listed in `known`, which maps field numbers to wire types. Other fields are
-    skipped.
+    """Decode a protobuf message and return (number, value) for each known field. `known` maps field numbers to their
+    expected wire types, and other fields are skipped.
 
-    Raises `FormatError` if the message is malformed or a known field has the wrong wire type. `subject` is the name of
-    the message for the wire type error. etcd's decoders also reject a wrong wire type, and the check distinguishes
-    similar messages.
+    Raises `FormatError` if the message is malformed or a known field has the wrong wire type. etcd also rejects wrong
+    wire types, and doing so helps to tell similar message types apart. `subject` is the message name to show in that
+    error.
     """
     found: list[tuple[int, int | bytes]] = []
     position, end = 0, len(data)

@@ -168,11 +168,11 @@ def custom_content(data: bytes) -> tuple[str, ...]:
 def check_files(
     files: Mapping[str, bytes], usable: Iterable[SnapshotRecord]
 ) -> tuple[list[RaftSnapshot], list[Finding]]:
-    """Check the `.snap` files in `files` (name -> content) and return the intact snapshots, newest first, and the
-    findings.
+    """Check the `.snap` files in `files`, which maps names to contents. Return the intact snapshots, newest first, and
+    the findings.
 
-    `usable` is `Log.usable_snapshots`. A file without a matching WAL record is normal, because etcd writes the file
-    before the record.
+    `usable` contains the WAL's snapshot records that etcd can start from (`Log.usable_snapshots`). A file without a
+    matching record is not an error, because etcd writes the file before the record.
     """
     whole: list[RaftSnapshot] = []
     reported: list[Finding] = []

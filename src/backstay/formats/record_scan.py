@@ -63,8 +63,8 @@ class KeyspaceTotals:
     `snapshot status` counts this key.
     """
     last_version_gap: int = 0
-    """The latest revision at which a key's version number skips ahead or a key is deleted twice in a row, or 0 if there
-    is no such gap.
+    """The latest revision at which a key's history has a gap, or 0 if there is none. A gap is a skipped version number,
+    or two consecutive deletions of the same key.
     """
 
     @property
@@ -73,16 +73,19 @@ class KeyspaceTotals:
         return self.live_key_count - self.has_empty_key
 
 
-# There can be millions of user keys, so each key's latest record is packed into one integer. From the highest bits to
-# the lowest, the fields are the position, the create revision, the version and a put flag. The position is the record's
-# index in `_kept` plus 1, or 0 if the record is newer than the compact revision.
+# There can be millions of user keys, so each key's latest record is packed into one integer to save memory. From the
+# highest bits to the lowest, it contains:
+# * the record's 1-based index in the `_kept` array, or 0 if it is newer than the compact revision
+# * the create revision
+# * the version
+# * a flag that is set for a put
 _VERSION_SHIFT = 1
 _CREATE_SHIFT = 41
 _POSITION_SHIFT = 105
 _LIFE_MASK = (1 << _POSITION_SHIFT) - 1
 _NEXT_VERSION = 1 << _VERSION_SHIFT
 _LEFT = 2
-"""The marker in the `_kept` array for a put that survives compaction although its key was changed again after the
+"""The value in the `_kept` array for a put that survives compaction but has been superseded by a change after the
 compact revision.
 """
 
@@ -255,8 +258,8 @@ class KeyspaceSurvey:
     def _check_continuity(self, main: int, key: bytes, before: int | None, create: int, version: int) -> None:
         """Check that a put's create revision and version are consistent with the key's history.
 
-        The put must follow on from the previous put, start again after a deletion, or be the key's first record after a
-        compaction.
+        After a put, the create revision normally stays the same and the version increases by 1. After a deletion, the
+        version restarts at 1. The exception is a record whose predecessors may have been removed by compaction.
         """
         begins = create == main and version == 1
         plausible = 1 <= create <= main and version >= 1 and (version == 1) == (create == main)
@@ -270,9 +273,9 @@ class KeyspaceSurvey:
             return
         if before is not None and plausible and self._compact > 1:
             self._note_gap(main, key)
-        # A gap in a key's version numbers is acceptable if its previous record is at or below the compact revision,
-        # because compaction may have removed the records in between. Any other gap means that etcd counted the versions
-        # incorrectly, which cannot be distinguished from corruption.
+        # Accept a gap in a key's version numbers if the previous record is at or below the compact revision, because
+        # compaction may have removed the records in between. Report any other gap: etcd may only have miscounted the
+        # versions, but that looks the same as corruption.
         if before is None or before <= _LIFE_MASK or not plausible:
             self._report(
                 RECORD_INCONSISTENT,
@@ -318,11 +321,11 @@ class KeyspaceSurvey:
 
     @property
     def kept(self) -> bytearray:
-        """One flag for each record at or below the compact revision, which selects the records to hash. Pass the flags
-        to `feed_hash` to hash the latest revision.
+        """The flags that `feed_hash` needs to compute the HashKV of the latest revision.
 
-        Normally, the flag is 1 if the record is a put and the latest version of its key, and 0 otherwise. If there are
-        no live keys, HashKV includes every record that survives compaction, so the flag is 1 for all of those records.
+        There is one flag for each record at or below the compact revision, and it is 1 if the record must be hashed.
+        Normally, these are the puts that are the latest version of their key. If there are no live keys, they are all
+        the records that survive compaction.
         """
         is_anything_live = any(life & 1 for life in self._newest.values())
         return self._kept.replace(b"\2", b"\0" if is_anything_live else b"\1")

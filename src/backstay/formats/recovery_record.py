@@ -13,37 +13,41 @@ from typing import Any
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RecoveryRecord:
-    """A record of one recovery. The recovery restored the data as of `source_revision` and started a new cluster at
-    revision `raised_to`. `keys` is the number of restored keys, excluding events and keys with leases.
+    """A record of one recovery.
+
+    `source_revision` is the revision of the restored data, and `raised_to` is the bumped revision at which the new
+    cluster started. `keys` is the number of restored keys, excluding events and keys with leases.
     """
 
     member: str
-    """A random hexadecimal ID that identifies the recovery. It is also the ID of the recovered cluster's first member,
-    unless a distribution's own commands restored the data.
+    """The random hexadecimal ID of the recovery. It is also the member ID of the new cluster's first member, unless the
+    data was restored with a Kubernetes distribution's own tools.
     """
     source_revision: int
     raised_to: int
     keys: int = 0
     lineages: Mapping[str, int] = field(default_factory=dict)
-    """The repository backups that were considered as recovery sources. Maps each lineage (chain of backups) to the
-    sequence number of its latest backup.
+    """The repository backups that were considered as sources for the recovery. For each chain of consecutive backups (a
+    lineage), the mapping contains the sequence number of the latest backup.
     """
     files: tuple[str, ...] = ()
     """The digests of the files and directories that were considered as recovery sources."""
     counted_keys: int | None = None
-    """The number of restored etcd keys that the mass deletion check (`max_key_loss`) takes into account. None if an
-    older backstay release wrote the record.
+    """The number of restored keys, counted in the same way as by the check for mass deletions (`max_key_loss`). None if
+    an older version of backstay wrote the record.
     """
     continued: tuple[str, ...] = ()
-    """The IDs or file digests of the backups whose data was not lost in the recovery: a comparison confirmed that the
-    recovery source includes their data.
+    """The IDs or file digests of the backups whose data the recovery preserved. For each of them, a comparison
+    confirmed that the restored data includes the backup's data.
     """
     given_up: tuple[str, ...] = ()
-    """The backups whose data the recovery discarded. For each of them, the recovery plan reported that some of its data
-    was, or might be, missing from the recovery source.
+    """The backups that may contain data that the recovery discarded. For each of them, the recovery plan reported that
+    the restored data was, or might be, missing some of the backup's data.
     """
     source_time: str = ""
-    """The point in time of the restored data, in ISO 8601. Empty if it is unknown or if no later writes were discarded."""
+    """The point in time to which the data was restored, in ISO 8601. Empty if the time is unknown, or if the recovery
+    did not discard any later writes.
+    """
     lost_seconds: int | None = None
     """The number of seconds for which the cluster continued to write after `source_time`, if known."""
 
@@ -57,7 +61,9 @@ class RecoveryRecord:
         raised_to: int,
         keys: int,
     ) -> RecoveryRecord:
-        """Create the record for a recovery that chose its source from `compared`, a list of backup IDs and file digests."""
+        """Create a recovery record. `compared` lists the sources that the recovery chose between, as backup IDs and
+        file digests.
+        """
         lineages: dict[str, int] = {}
         files = set()
         for name, _, sequence in (source.partition("-") for source in compared):
@@ -75,8 +81,8 @@ class RecoveryRecord:
         )
 
     def covers(self, backup: str) -> bool:
-        """Check whether `backup` was present in one of the locations that this recovery searched. If the backup is
-        protected by a retention hold, this alone is not enough to lift the hold.
+        """Check whether `backup` was available as a source for this recovery. That alone is not enough to lift a
+        retention hold on the backup.
 
         `backup` is the ID of a backup in a repository, or the digest of a backup file.
         """
@@ -92,10 +98,10 @@ def encode_recoveries(records: Iterable[RecoveryRecord]) -> bytes:
 
 
 def decode_recoveries(value: bytes | None) -> tuple[RecoveryRecord, ...]:
-    """Decode the stored records of past recoveries.
+    """Decode the stored records of past recoveries, or return an empty tuple if `value` is corrupt.
 
-    If `value` is corrupt, no records are returned. Any data loss that the operator accepted in those recoveries is then
-    forgotten, so the operator is asked to confirm it again.
+    Without the records, backstay cannot tell which data losses the operator accepted in those recoveries, so it asks
+    the operator to acknowledge them again.
     """
     try:
         return tuple(map(record_from_json, json.loads(value or b"[]")))

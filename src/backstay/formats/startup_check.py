@@ -24,9 +24,8 @@ def check_start(
     """Yield findings for inconsistencies between the database, WAL and Raft snapshots that prevent etcd from starting
     correctly.
 
-    * `consistent_index` is the last entry applied to the database.
-    * `whole` contains the readable Raft snapshots.
-    * `received` contains the Raft indexes of the databases that a leader has sent but that are not in use yet.
+    `consistent_index` is the last entry applied to the database. The intact Raft snapshots are passed in `whole`.
+    `received` lists, by Raft index, the database files that etcd has received from a leader but not yet installed.
     """
     records = {(snapshot.term, snapshot.index) for snapshot in log.usable_snapshots if snapshot.index}
     # etcd 3.7 uses only the snapshot records in the WAL. Older releases also require the matching `.snap` file.

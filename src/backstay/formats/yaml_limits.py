@@ -34,8 +34,8 @@ class _Counter:
         self._repeated_bytes = 0
         self._anchors: dict[str, _Size | None] = {}
         self._open: list[tuple[str | None, _Size]] = []
-        """The stack of open collections. Each item holds the anchor, the totals at the start of the collection and the
-        content depth so far.
+        """The stack of YAML sequences and mappings that are still being parsed. Each item holds the collection's
+        anchor, the document's size when the collection began and the deepest nesting seen inside it.
         """
 
     def count(self, event: Any) -> None:

@@ -40,18 +40,18 @@ def decode_acceptances(lines: Iterable[str], cluster: str) -> set[Acceptance]:
 
 
 def is_accepted_elsewhere(kept: KeptBackup, accepted: Iterable[Acceptance], max_key_loss: float) -> bool:
-    """Check whether the data loss after the backup `kept` is explained by losses that the operator has already
-    acknowledged (`accepted`).
+    """Check whether the operator has already acknowledged, for another destination, the data loss that followed the
+    backup `kept`. `accepted` lists the acknowledged losses.
 
-    If a destination was unavailable for a while, its one loss may span several deletions, and all of them must have
-    been acknowledged. The key count must therefore not have dropped by more than `max_key_loss` before, between or
-    after the acknowledged deletions.
+    A destination that was unavailable for a while may see several mass deletions as a single loss. All of those
+    deletions must have been acknowledged. The result is therefore False if the key count also dropped by more than
+    `max_key_loss` before, between or after the acknowledged deletions.
     """
     since, until = kept.since.timestamp(), kept.until.timestamp()
     alike = sorted((one for one in accepted if one.is_deletion == kept.is_deletion), key=lambda one: one.since)
-    # Because a backup takes time, the intervals in which two consecutive data losses were detected can overlap
-    # slightly. An overlap therefore does not show that both are the same incident. Instead, require the middle of the
-    # acknowledged incident's interval to fall within this interval.
+    # Each loss is known to have occurred within a time interval. Backups take time, so the intervals of two separate
+    # losses can overlap slightly. To count as the same loss, the acknowledged loss must therefore have the midpoint of
+    # its interval between `since` and `until`.
     if not kept.is_deletion:
         return any(since < (one.since + one.until) / 2 < until for one in alike)
     falls = [one.counts for one in alike if len(one.counts) == 2 and since < one.until and one.since < until]

@@ -1,8 +1,8 @@
 """Checks whether etcd's data is consistent with the changes in one batch of the change archive. This module does no
 I/O.
 
-The host may be unable to read the other batches or the backup that the batch follows. This module therefore applies the
-comparison rules of the `relation` module to the part of the earlier data that the batch contains.
+A full comparison would need the other batches and the preceding backup, which the host may be unable to read. This
+module therefore uses the same rules as `relation`, but checks only the changes in the batch.
 """
 
 from bisect import bisect_right
@@ -23,19 +23,21 @@ class ArchiveComparison:
         self._state = state
 
     def is_conclusive(self, end: int) -> bool:
-        """Check whether it is enough to compare etcd with the archive batch that ends at revision `end`.
+        """Check whether comparing etcd with the archive batch that ends at revision `end` makes it unnecessary to
+        compare the earlier batches.
 
-        It is enough if etcd has reached that revision and has not compacted it. If the batch matches, the batches that
-        lead up to it must then match too.
+        This is the case if etcd has reached that revision and has not compacted it. If etcd matches this batch, it must
+        then match the batches that lead up to it too.
         """
         return self._state.compact_revision < end <= self._state.revision
 
     def contradiction(self, start: int, end: int, records: Iterable[StoredRecord]) -> str:
         """Describe how etcd's data contradicts the archived changes, or return an empty string if it does not.
 
-        `records` must contain all changes after revision `start`, up to and including `end`. etcd's data is known only
-        from a summary (fingerprint), so changes newer than that summary are ignored. A key that is missing from etcd is
-        not a contradiction, because its deletion may have been compacted.
+        `records` must contain all changes after revision `start`, up to and including `end`. They are compared with a
+        summary of etcd's data at one revision (a fingerprint), so changes after that revision are ignored. A key that
+        is missing from etcd is not a contradiction, because etcd may have deleted the key and then compacted the
+        deletion.
         """
         state = self._state
         unmatched = self._digests_between(start, end)
@@ -56,8 +58,8 @@ class ArchiveComparison:
         return _other_content(min(unknown)) if unknown else ""
 
     def _created_between(self, start: int, end: int) -> dict[int, set[int]]:
-        """Return the hashes of the existing keys that were created at compacted revisions in the range (`start`,
-        `end`], grouped by revision.
+        """Return the hashes of etcd's current keys that were created after revision `start`, up to and including `end`.
+        Only revisions that etcd has compacted are considered. The hashes are grouped by create revision.
         """
         found: dict[int, set[int]] = {}
         keys = self._state.keys

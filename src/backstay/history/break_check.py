@@ -55,15 +55,14 @@ class BreakCheck:
     counts_elsewhere: CountsSince = lambda _: ()
     """A callback that returns the key counts of the cluster's backups in other destinations."""
     compare_aside: Callable[[Compared], Break | None] = lambda _: None
-    """A callback that compares the stored backup with additional baselines that are not in this host's own record
-    (`host`), such as an earlier host's last backup. If it finds evidence of data loss and places a retention hold, it
-    returns that evidence.
+    """A callback that checks the new backup for data loss against backups that this host has no record of, such as the
+    last backup of an earlier host. If the callback finds a loss and places a retention hold, it returns the evidence.
     """
     lost_changes: Callable[[LastBackup, bool], str] = lambda *_: ""
-    """A callback that checks whether etcd is missing changes that were archived after the given backup. It returns the
+    """A callback that checks whether etcd has lost changes that were archived after the given backup. It returns the
     evidence, or an empty string if there is none.
 
-    If the second argument is true, a loss is reported only if the archived changes include user keys.
+    Pass True as the second argument to report a loss only if the archived changes include user keys.
     """
     fallback: LastBackup | None = None
     """The last backup taken by an older backstay release that did not store fingerprints (revisions and record hashes).
@@ -76,14 +75,13 @@ class BreakCheck:
     """Findings about fingerprints and retention holds that could not be saved."""
 
     def begin(self, new: LastBackup, *, seed: str, may_be_ahead: Callable[[LastBackup], bool]) -> Compared:
-        """Run the part of the data loss check that takes place before the `new` backup is stored. Storage errors are
-        propagated.
+        """Start the data loss check. Call this before the `new` backup is stored. Storage errors are propagated.
 
         `seed` is used to derive the ID of the host's first series of backups.
 
-        The last backup can be newer than the new one even though no data was lost. This happens if the new backup
-        contains stale data, or if the last backup completed while the new one was being read. The `may_be_ahead`
-        callback checks for these cases.
+        A new backup that is behind the previous one normally indicates data loss. The `may_be_ahead` callback detects
+        two harmless causes: the new backup contains stale data, or the previous backup completed while the new one was
+        being read.
         """
         found, is_ready = self._recall(new)
         found = self._compare(found, may_be_ahead)
@@ -114,9 +112,9 @@ class BreakCheck:
     def _recall(self, new: LastBackup) -> tuple[Compared, bool]:
         """Load this host's record of its earlier backups, and complete any data loss check that was interrupted.
 
-        Return the initial comparison result for the backup `new`, and whether that backup may be recorded as awaiting
-        its check. The second value is False if the interrupted check could not be completed, because the earlier backup
-        must then remain the pending one.
+        Return the initial comparison result for the backup `new`, and whether that backup may be recorded as pending
+        (awaiting its check). Only one backup can be pending, so the second value is False if the interrupted check
+        could not be completed.
         """
         memory = self.host.recall(self.ledger.own_backups_since)
         found = Compared(new=new, memory=memory, finished=memory.remembered)
@@ -134,16 +132,17 @@ class BreakCheck:
         found = self._compare(Compared(new=backup, memory=memory, comparison=stored), lambda _: False)
         if stored.outcome is ComparisonResult.REVERTED:
             return self._after_revert(found, stored.other)
-        # Work out whether the change archive detected the history break. In that case, the backup started a new lineage
-        # (chain of backups). A recovery also starts one, so it must be ruled out. A deletion alone does not start one.
+        # Work out whether the interrupted check found that archived changes were lost. Such a loss makes the backup
+        # start a new lineage (chain of backups), whereas a mass deletion does not. A recovery also starts a new
+        # lineage, so rule that out.
         is_of_archive = any(
             not self._share_lineage(last, backup) and not backup.state.recoveries_since(last.state)
             for last in memory.remembered[-1:]
         )
         is_unexplained = found.broken is None or (found.broken.kind.is_deletion and is_of_archive)
         if stored.outcome is ComparisonResult.BREAK and is_unexplained:
-            # If the break did not start a new lineage, the interrupted check must have found it by comparing with the
-            # `fallback` backup, which an older release took.
+            # If no archived changes were lost, the interrupted check must have detected the loss by comparing with a
+            # backup from an older backstay release (`fallback`).
             kind = BreakKind.CHANGES_LOST if is_of_archive else BreakKind.OTHER_HISTORY
             broken = Break(kind, f"detected by backup {backup.name}")
             return replace(found, previous=stored.other, broken=broken, after_last=broken)
@@ -183,16 +182,16 @@ class BreakCheck:
         """Check whether etcd has lost changes that were archived after the last backup. This can happen even if etcd
         still matches the backup itself.
 
-        If a mass deletion was also detected, report the lost changes instead. A mass deletion would protect the backup
-        from expiry only until the deleted keys were restored.
+        Lost changes take precedence over a mass deletion. If the deletion were reported instead, the backup would lose
+        its protection from expiry once the deleted keys were restored.
         """
         if found.last is None or (found.broken is not None and not found.broken.kind.is_deletion):
             return found
-        # Use the most recent backup of any kind, because the change archive continues from it. `found.last` may be
-        # older, because deletions are measured from the last regular backup.
+        # The change archive continues from the most recent backup, even an extra (unscheduled) one. Do not rely on
+        # `found.last`, which may be an older regular backup that was chosen as the baseline for counting deleted keys.
         last = found.memory.remembered[-1] if found.memory.remembered else found.last
-        # Here, a new revision history does not always mean data loss. The last backup may have been empty, or the
-        # member may have rejoined the cluster from which an earlier backup was taken.
+        # A different revision history after an empty backup does not always mean data loss. If an earlier backup
+        # contains data, the member may have rejoined the cluster from which that backup was taken.
         if found.has_left_history and not all(backup.fingerprint().is_empty for backup in found.memory.remembered):
             return found
         if found.new.state.recoveries_since(last.state):  # An operator chose this data in a recovery.
@@ -274,8 +273,8 @@ class BreakCheck:
     def _superseded(self, found: Compared) -> LastBackup | None:
         """Return the backup that the new backup replaces in this host's local record, or None.
 
-        Two kinds of backup are never replaced: the one before a possible data loss (a history break), and the last one
-        in every other chain of backups (lineage).
+        A backup is not replaced if etcd may have lost data after it was taken (a history break), or if it belongs to a
+        different chain of backups (lineage) from the new one.
         """
         own = [backup for backup in found.memory.remembered if self._share_lineage(backup, found.new)]
         if any(backup is found.last for backup in own):
@@ -284,8 +283,8 @@ class BreakCheck:
         return next((backup for backup in reversed(own) if continued(backup.fingerprint())), None)
 
     def _concurrent_backup(self, found: Compared) -> LastBackup | None:
-        """Return the backup that a concurrent process on this host has recorded in the meantime, if any. If
-        `found.is_overtaken` is set, return the last recorded backup in any case.
+        """Return the backup that another process on this host recorded while this one was running, or None. If the last
+        recorded backup is already known to be ahead of the new one (`found.is_overtaken`), return that backup.
         """
         known = {backup.id for backup in found.memory.remembered}
         return next((last for last in self.host.read()[-1:] if found.is_overtaken or last.id not in known), None)
@@ -294,7 +293,7 @@ class BreakCheck:
         """Record the newer of two backups that ran concurrently.
 
         A backup can expire only after it has been compared with a later one to check for data loss. Neither run
-        compared these two backups, so the older one needs an explicit release (a note that allows it to expire).
+        compared these two backups, so compare them here and allow the older one to expire if no data was lost.
         """
         new = found.new
         # `other` is this same backup. Another process assumed that this run had been killed, and recorded the backup

@@ -41,8 +41,8 @@ def hold_before_break(ledger: Ledger, found: Compared, max_key_loss: float) -> B
     if found.broken.kind is BreakKind.REVERTED and _is_left_to_witness(ledger, found, max_key_loss):
         return None
     known = ledger.known_breaks()
-    # The date of the loss is taken from the first backup in the hold. Backups from before an earlier recovery are
-    # therefore listed last, so that they do not determine the date.
+    # The first backup in the hold determines the reported date of the loss. Backups that need a hold again because a
+    # recovery was rolled back must not affect that date, so list them last.
     names = [*_unreported(ledger, found, found.broken, known), *_rolled_back(ledger, found, known)]
     if names:
         ledger.hold(names, found.broken, found)
@@ -50,9 +50,11 @@ def hold_before_break(ledger: Ledger, found: Compared, max_key_loss: float) -> B
 
 
 def unheld_findings(ledger: Ledger, host: LastBackups, place: str) -> list[Finding]:
-    """Return a finding if an earlier backup needs a retention hold and this host's next backup run will place it.
+    """Return a finding if a backup should be protected by a retention hold but is not yet. This host's next backup run
+    will place the hold.
 
-    This happens if the host was rolled back, or if a backup run was killed before it could store the hold.
+    A hold can be missing because the host was rolled back, or because a backup run was killed before it could store the
+    hold.
     """
     memory = host.recall(ledger.own_backups_since)
     if memory.later is None or (stored := memory.later.comparison) is None:
@@ -84,17 +86,18 @@ def unheld_findings(ledger: Ledger, host: LastBackups, place: str) -> list[Findi
 
 
 def _unreported(ledger: Ledger, found: Compared, broken: Break, known: KnownBreaks) -> list[str]:
-    """Return the last backups that still contain the data that etcd has lost.
+    """Return the backups to put on hold: the last ones that still contain the data that etcd has lost.
 
-    Another host or an interrupted run may already have reported the loss. In that case, return only the later backups
-    that contain lost data which that report does not cover.
+    Another host or an interrupted run may already have reported the loss. In that case, return only later backups whose
+    data is also lost and has not been reported yet.
     """
     copies = ledger.last_copies(found)
     reported = _reported(known, is_reverted=broken.kind is BreakKind.REVERTED)
     if found.previous not in reported:
         is_held = any(copy.name in known.still_held for copy in copies)
         return [] if is_held else [copy.name for copy in copies]
-    # etcd is also missing the data of later backups, which the loss that was already reported does not explain.
+    # The loss after the previous backup has already been reported. If etcd's history has diverged, however, the data in
+    # later backups is lost too.
     if broken.has_left_history:
         return [copy.name for copy in copies if copy.is_later and copy.name not in reported]
     return []
@@ -104,8 +107,9 @@ def _reported(known: KnownBreaks, *, is_reverted: bool) -> set[str]:
     """Return the backups after which data loss (a history break) has already been detected, whether or not an operator
     has resolved it.
     """
-    # A rolled-back host has lost its record of some backups. The other hosts have not seen those backups, so in that
-    # case count only the backups that were actually put on hold.
+    # A hold normally also counts as a report for the backups that lead up to the held one. If this host was rolled
+    # back, however, the other hosts have not seen the backups that are missing from its record. In that case, count
+    # only the backups that were actually put on hold.
     held = known.ever_held if is_reverted else before_breaks(known.backups, known.ever_held)
     return {*known.given_up, *held}
 
@@ -156,7 +160,8 @@ def _break_by_measures(ledger: Ledger, found: Compared, last: StoredBackup, max_
         return None
     if not found.previous and measures.revision is not None and state.revision < measures.revision:
         return find_break(state, Fingerprint(revision=measures.revision), "", max_key_loss)
-    # A retention hold is needed only if the backup `last` had no earlier backup to be compared with when it was taken.
-    # In all other cases, the backup is retained anyway until it has been compared.
+    # A backup is normally retained until a later backup has been compared with it, so it does not need a hold. The
+    # exception is a backup that was itself taken without a comparison, because there was no earlier backup to compare
+    # it with.
     needs_hold = last.comparison is not None and last.comparison.outcome is ComparisonResult.NOT_COMPARED
     return find_fall(state, measures.keys, max_key_loss) if needs_hold else None

@@ -25,8 +25,8 @@ class Break:
 
     @property
     def has_left_history(self) -> bool:
-        """Whether etcd's revision history has diverged from the backup's. If so, etcd has also diverged from any later
-        backups that continue the backup's history.
+        """Whether etcd's revision history has diverged from the backup. If so, etcd has also diverged from any later
+        backups of the old history.
         """
         return self.kind in (BreakKind.WENT_BACK, BreakKind.OTHER_HISTORY, BreakKind.CHANGES_LOST)
 
@@ -41,18 +41,19 @@ def find_break(
     max_key_loss: float,
     between: Iterable[KeyCount] = (),
 ) -> Break | None:
-    """Check whether etcd lost data between two fingerprints: `backup` and the later `state`. Return the evidence as a
-    history break, or None if no data was lost or an operator accepted the loss in a recovery.
+    """Check whether etcd has lost data since a backup. `backup` and `state` are fingerprints (revisions and hashes) of
+    the backup and of etcd's later data. Return the evidence of loss, or None if nothing was lost or an operator
+    accepted the loss during a recovery.
 
-    `backup_id` is the backup's ID in a repository or the digest of its file (see `RecoveryRecord.covers`). If it is
-    empty, recoveries are not taken into account. `between` contains the key counts of the intervening backups (see
-    `has_lost_keys`).
+    `backup_id` identifies the backup in the records of recoveries (see `RecoveryRecord.covers`). It is the backup's ID
+    in a repository or the digest of its file. If it is empty, recoveries are ignored. `between` contains the key counts
+    of the intervening backups (see `has_lost_keys`).
     """
     if backup.is_empty:
         return None
     if may_continue(state, backup):
-        # etcd continues the backup's history, so no recovery has discarded any of the backup's data. A recovery
-        # therefore cannot explain missing keys.
+        # etcd's history follows on from the backup, so any missing keys were not discarded by a recovery. There is no
+        # need to check for one.
         if not has_lost_keys(state, backup, max_key_loss, between):
             return None
         return Break(BreakKind.ALL_KEYS_LOST if state.is_empty else BreakKind.KEYS_LOST, describe_fall(state, backup))
@@ -84,15 +85,15 @@ def continues_whole(state: Fingerprint, older: Fingerprint, max_key_loss: float)
 
 
 def has_returned_to(state: Fingerprint, held: Fingerprint, since: Iterable[Fingerprint], max_key_loss: float) -> bool:
-    """Check whether etcd has regained the data of the backup `held`, which was put on hold when etcd appeared to lose
-    data. `state` describes etcd's current data, and `since` lists the backups taken in between.
+    """Check whether the data that etcd appeared to lose is back. `held` is the backup that was put on hold because of
+    the loss, `state` is etcd's current data, and `since` lists the backups taken in between.
 
-    A member that was restored from an old disk eventually reaches the lost revision numbers again. Once it has
-    compacted those revisions, it appears to continue from the backup even though the data is still lost. After a
-    compaction, one of the following must therefore also be true:
+    Revision numbers alone do not show this, because a member that was restored from an old disk eventually reaches the
+    lost revision numbers again. Once it has compacted those revisions, it appears to follow on from the backup even
+    though the data is still lost. After a compaction, the data therefore counts as back only in these cases:
 
     * etcd contains the backup's last write to a user key.
-    * etcd has regained one of the lost writes, and the backup has no user key that was created after that write.
+    * One of the lost writes has reappeared, and none of the backup's user keys was created after that write.
     """
     if held.keys is None or not continues_whole(state, held, max_key_loss):
         return False
@@ -109,10 +110,10 @@ def has_returned_to(state: Fingerprint, held: Fingerprint, since: Iterable[Finge
 
 
 def with_evidence(open_breaks: Sequence[Finding], new: Break | None) -> tuple[Finding, ...]:
-    """Add the details of a newly detected history break (a sign of data loss) to the most recent unresolved one.
-    `open_breaks` is ordered oldest first.
+    """Append the evidence for a newly detected data loss (history break) to the last finding in `open_breaks`, which
+    lists the unresolved losses, oldest first.
 
-    The retention holds that record these breaks are stored unencrypted, so they do not contain the details.
+    These findings are built from retention holds. Holds are stored unencrypted, so they do not include the evidence.
     """
     if new is None or not open_breaks:
         return tuple(open_breaks)
@@ -132,10 +133,10 @@ def revert_break(state: Fingerprint, forgotten_id: str, name: str, max_key_loss:
 
 
 def is_accepted(state: Fingerprint, backup_id: str, max_key_loss: float, since: Fingerprint | None = None) -> bool:
-    """Check whether etcd is expected to differ from a backup because of a deliberate recovery.
+    """Check whether a deliberate recovery explains why etcd differs from a backup.
 
-    This is the case if the backup already existed when an operator confirmed a recovery, and etcd still contains the
-    recovered data. `since` is the backup's fingerprint (its revisions and record hashes), if known.
+    It does if the backup already existed when an operator confirmed the recovery, and etcd still contains the recovered
+    data. `since` is the backup's fingerprint (its revisions and record hashes), if known.
     """
     recoveries = state.recoveries if since is None else state.recoveries_since(since)
     # Check every recovery, not just the last. The backup may have been known to an earlier recovery but not to a later
@@ -148,9 +149,9 @@ def deciding_recovery(state: Fingerprint, backup_id: str) -> RecoveryRecord:
     """Return the first recovery in `state` that considered the given backup as a source, or the last recovery if none
     did.
 
-    A host may act on the returned recovery only if it was backing up the cluster before that recovery. This rule must
-    exclude spare machines, which are not the production cluster. A spare machine that has been recovered twice does
-    have backups from before its second recovery, so the first recovery is the one that counts.
+    Callers use this recovery to tell production hosts from spare machines: only a host that was backing up the cluster
+    before the recovery may act on it. A later recovery would not work for this test, because a spare machine that was
+    recovered twice has backups from before its second recovery.
     """
     return next((recovery for recovery in state.recoveries if recovery.covers(backup_id)), state.recoveries[-1])
 
@@ -162,8 +163,8 @@ def is_released_by_recovery(state: Fingerprint, backup_id: str, max_key_loss: fl
     * The recovery either preserved the backup's data or explicitly discarded it.
     * etcd still contains the recovered data.
 
-    `is_new_host` means that this host took no backups before the recovery. Such a host may be a spare machine, while
-    production still has the backup's data. Its decision to discard the data therefore does not count.
+    If this host took no backups before the recovery (`is_new_host`), the data must have been preserved. Such a host may
+    be a spare machine, and data that was discarded there may still be in use in production.
     """
     is_decided = any(
         backup_id in recovery.continued or (not is_new_host and backup_id in recovery.given_up)
@@ -173,10 +174,11 @@ def is_released_by_recovery(state: Fingerprint, backup_id: str, max_key_loss: fl
 
 
 def ends_suspicion(state: Fingerprint, held_id: str, held: Fingerprint | None, max_key_loss: float) -> bool:
-    """Check whether a recovery ends the retention hold that was placed on a backup because etcd may have lost keys.
+    """Check whether a recovery has resolved a suspected loss of keys, so that the retention hold on the backup
+    `held_id` can be lifted.
 
-    The hold ends if the recovery restored the keys or rolled etcd back to before that backup. If the recovery did not
-    discard any data, the keys are still missing and the hold remains.
+    The loss is resolved if the recovery restored the keys or rolled etcd back to before that backup. A recovery that
+    kept etcd's data as it was does not resolve it, because the keys are still missing.
 
     `held` is this host's summary (fingerprint) of the backup's data, if it has one. The summary is needed because the
     recovery may have run on another host that cannot access this repository.

@@ -25,13 +25,16 @@ def before_gaps(
     is_successor: Callable[[StoredBackup, StoredBackup], bool],
     time_of_deleted: Callable[[str, StoredBackup], datetime | None],
 ) -> list[StoredBackup]:
-    """Return the backups after which a data loss could have gone undetected. Each backup is normally compared with an
-    earlier one, which forms a chain. The result contains the `uncompared` backups that are followed by a gap in that
-    chain. Imported backups and backups from older releases are not part of any chain.
+    """Return the backups after which a data loss could have gone undetected.
 
-    * `is_successor(later, last)` returns whether the host that took `later` has replaced the host that took `last`. Any
-      other host may only be filling in temporarily.
-    * `time_of_deleted(id, last)` returns the time of a backup that a comparison refers to but that is not in `backups`.
+    Each backup is normally compared with an earlier one, so the comparisons form a chain. A backup in `uncompared` is
+    returned if the chain has a gap after it. Imported backups and backups from older releases are not part of any
+    chain.
+
+    * `is_successor(later, last)` checks whether the host that took `later` has replaced the host that took `last`,
+      rather than filling in temporarily.
+    * `time_of_deleted(id, last)` returns the time of a backup that was used in a comparison but is no longer in
+      `backups`.
     """
     times = {backup.id: backup.time for backup in backups}
 
@@ -47,8 +50,8 @@ def before_gaps(
             return False
         older_series = {_series(backup) for backup in backups if backup.time <= last.time} - {None}
         new = (backup for backup in later if _series(backup) not in older_series)
-        # A host whose state was rolled back relies on the host that took `last` to do the comparison. If the
-        # rolled-back host's backup has since been used as a baseline, the other host has missed its turn.
+        # A host that was rolled back leaves the comparison to the host that took `last`. That comparison is overdue if
+        # a newer backup has already been compared with the rolled-back host's backup instead.
         reverted = {backup.id for backup in later if _outcome(backup) is ComparisonResult.REVERTED}
         is_overdue = any(backup.comparison and backup.comparison.other in reverted for backup in later)
         return is_overdue or any(is_successor(backup, last) for backup in new)
@@ -112,16 +115,17 @@ def has_witness(
     members: Sequence[Member],
     is_ahead: Callable[[StoredBackup], bool] = lambda _: False,
 ) -> bool:
-    """Check whether a host that was rolled back can leave the detection of data loss to another host. `forgotten_id` is
-    a backup that the rolled-back host no longer has a record of.
+    """Check whether a host that was rolled back can leave the detection of data loss to another host, called the
+    witness. `forgotten_id` is a backup that the rolled-back host no longer has a record of.
 
-    Another host qualifies as a witness if it has taken a later backup of the same etcd history. The witness will
-    compare etcd with its own backup, so rolling back one host does not raise an alert while a majority is healthy.
+    A witness must have taken a later backup of the same etcd history. It will compare etcd with that backup, so rolling
+    back one host need not raise an alert while a majority of members is healthy.
 
-    However, a witness can be any machine and may never run again. The result is therefore False in these cases:
+    However, the witness can be any machine and may never take another backup. It is therefore not relied on in these
+    cases:
 
     * The cluster (`members`) has no other voting member.
-    * `is_ahead` shows that the latest witness's backup contains data that etcd is missing.
+    * The latest backup from a witness contains data that etcd is missing, according to `is_ahead`.
     """
     forgotten = next((backup for backup in backups if backup.id == forgotten_id), None)
     if forgotten is None or sum(not member.is_learner for member in members) < 2:

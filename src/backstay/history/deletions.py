@@ -33,11 +33,11 @@ class FollowedDeletion(NamedTuple):
 
 
 def find_deletion(backup: str, before: KeyTable, after: KeyTable, *, is_reported: bool) -> FollowedDeletion:
-    """Find which keys have been deleted since `backup`, by comparing its tracked keys (`before`) with a later list
+    """Find the keys that have been deleted since `backup`, by comparing the backup's keys (`before`) with a later list
     (`after`). Pods and Jobs are included only if their namespace has also lost other objects.
 
-    The deletion may still be in progress. If a namespace accounts for more than 10% of the deleted keys, its remaining
-    keys are therefore recorded too.
+    The deletion may still be in progress, so the result also lists keys that may be deleted next. These are the
+    remaining keys of each namespace that accounts for more than 10% of the deleted keys.
     """
     present = set(after.hashes)
     names = {folder.namespace for folder in before.folders}

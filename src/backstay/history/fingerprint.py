@@ -63,9 +63,9 @@ _NEVER_COUNTED = re.compile(
 )
 _ROLLOUTS = ("replicasets", "controllerrevisions")
 _ALSO_OF_USERS = frozenset(("clusterroles", "clusterrolebindings", "priorityclasses", "roles", "rolebindings"))
-"""Resource types whose objects are created by both users and the control plane. Objects of these types that are
-classified as built-in are excluded from key counts. They are still tracked after a deletion, because the objects that
-users created are not recreated automatically.
+"""Resource types whose objects are created by both users and the control plane. An object that is classified as
+built-in may therefore belong to a user, in which case it is not recreated automatically. Such objects are excluded from
+key counts, but are still tracked after a deletion.
 """
 MOST_RESOURCES = 2000
 _MOST_FOLDERS = 50_000
@@ -163,10 +163,11 @@ class KeyTable:
     unmanaged: list[int] = field(default_factory=list)
     """The indexes of user workloads, such as a bare pod or Job, that no known controller would re-create."""
     of_pods: dict[str, list[int]] | None = None
-    """The indexes of the objects that are owned by pods, grouped by resource, or None if the values were not read.
+    """The positions in this table of the objects that are owned by pods, grouped by resource. None if etcd's values
+    were not read, so that the owners are unknown.
 
-    These objects are also counted in `resources`, so that its total remains comparable with the counts stored by older
-    backstay releases.
+    These objects are still counted in `resources`, so that the total remains comparable with counts from older backstay
+    releases.
     """
     is_sorted: bool = True
     """Whether the keys are sorted. A table built by `fingerprint_after` is unsorted, because changed keys are appended

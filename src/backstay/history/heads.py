@@ -25,12 +25,12 @@ class KnownState:
     descends from that backup even if the two have no write in common.
     """
     is_backup: bool = False
-    """Whether the data is a backup. If so, a loss of keys between this backup and the next would have been detected,
-    and this backup would have been placed on a retention hold.
+    """Whether this candidate is a backup. Each backup is normally compared with the next one, so a backup that was
+    followed by a mass loss of keys would have been put on hold.
     """
     compared_since: int | None = None
-    """The revision since which this host has checked for data loss by comparing each of its backups with the next one.
-    Set only for a backup taken by this host.
+    """The revision from which this host has checked each of its backups for data loss against the next one. Set only if
+    this candidate is a backup taken by this host.
     """
     is_before_loss: bool = False
     """Whether this data is from before an unresolved data loss, that is, a history break or a mass deletion."""
@@ -69,12 +69,12 @@ class KnownState:
 
 
 def find_heads(states: Sequence[KnownState], max_key_loss: float) -> list[KnownState]:
-    """Return the heads: the recovery candidates that no other candidate supersedes, highest revision first. Of several
+    """Return the recovery candidates that no other candidate supersedes (the heads), highest revision first. Of several
     equal candidates, the first one in `states` is kept.
 
-    A series of small deletions must not hide a large loss. A candidate from before an unresolved data loss is therefore
-    dropped only if a head supersedes it directly. Otherwise, the candidate that does supersede it is also returned. If
-    that candidate is missing any of the older one's keys, both are returned.
+    A series of small deletions must not hide a large loss. If a candidate is from before an unresolved data loss, it is
+    therefore not enough for a head to supersede it through an intermediate candidate. In that case, the intermediate
+    candidate is returned too. The older candidate is also returned if it has keys that the intermediate one is missing.
     """
     ordered = sorted(states, key=lambda state: (-state.fingerprint.revision, state.is_doubtful, state.is_partial))
     heads: list[KnownState] = []
@@ -84,8 +84,8 @@ def find_heads(states: Sequence[KnownState], max_key_loss: float) -> list[KnownS
         if furthest is None:
             heads.append(state)
         elif state.is_before_loss and not any(head.replaces(state, max_key_loss) for head in heads):
-            # Each successor may have lost only a few keys while the total loss is large, so keep the successor as a
-            # candidate too.
+            # Small losses from one candidate to the next can add up to a large loss, so also keep the newest candidate
+            # that directly supersedes this one.
             heads.append(furthest)
             if missing_keys(furthest.fingerprint, state.fingerprint):
                 heads.append(state)
@@ -93,14 +93,12 @@ def find_heads(states: Sequence[KnownState], max_key_loss: float) -> list[KnownS
 
 
 def without_suspicions(heads: Sequence[KnownState]) -> list[KnownState]:
-    """Drop the recovery candidates that are listed only because data loss is suspected.
+    """Drop older recovery candidates that were kept only because many keys were deleted after them.
 
-    `heads` are the candidates whose data no other candidate contains. An older candidate can be among them only because
-    many keys were deleted after it. That is just a suspected loss, and must not block a recovery that discards no
-    writes.
+    Such a deletion is only a suspected data loss, and must not block a recovery that discards no writes. If the first
+    candidate in `heads` descends from all the others, it is therefore returned alone.
 
-    The first candidate is therefore returned alone if it descends from all the others. If it does not, or if it is
-    partial, empty or possibly from a clone, all candidates are returned.
+    All candidates are kept if the first one is partial, empty or possibly from a clone of the cluster.
     """
     is_newest = bool(heads) and not (heads[0].is_partial or heads[0].is_doubtful or heads[0].fingerprint.is_empty)
     return list(heads[:1] if is_newest and contained_in(heads[0], heads) >= set(heads) else heads)

@@ -44,8 +44,8 @@ class KeptBackup:
     since: datetime
     until: datetime
     kind: BreakKind | None = None
-    """The kind of data loss that was detected (the history break). None if the backup was never checked against a later
-    one. Such a backup is kept even though it has no retention hold.
+    """The kind of data loss (history break) that was detected after the backup. None if the backup was never compared
+    with a later one, in which case it is retained without a hold.
     """
     hold: str = ""
     """The ID of the backup's retention hold, if it is in a repository."""

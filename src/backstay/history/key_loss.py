@@ -35,12 +35,12 @@ CountsSince = Callable[[datetime], Iterable[KeyCount]]
 def has_lost_keys(
     state: Fingerprint, earlier: Fingerprint, max_key_loss: float, between: Iterable[KeyCount] = ()
 ) -> bool:
-    """Check whether the key count dropped by more than `max_key_loss` between `earlier` and `state`.
+    """Check whether the key count dropped suddenly by more than `max_key_loss` between `earlier` and `state`.
 
-    A gradual decrease does not count, because the cluster may have shrunk slowly while this host or repository was
-    unavailable. To detect this, `between` provides the key counts of the intervening backups from any host or
-    repository. The result is False if no single step from one count to the next exceeds the threshold. `between` is
-    read only if the count has dropped.
+    The cluster may have shrunk slowly while this host or repository was unavailable, which is not data loss. `between`
+    therefore provides the key counts of the intervening backups from any host or repository. If no single step from one
+    count to the next exceeds the threshold, the result is False. `between` is read only if the overall count has
+    dropped.
     """
     if (counts := _comparable_counts(state, earlier)) is None or not has_fallen(*counts, max_key_loss):
         return False
@@ -111,11 +111,11 @@ def _comparable_counts(state: Fingerprint, earlier: Fingerprint) -> tuple[int, i
 
 
 def _comparable_resources(*tables: KeyTable) -> list[dict[str, int]]:
-    """Return each table's key counts per resource, in a form that can be compared across the tables.
+    """Return each table's key counts per resource, counted in the same way so that they can be compared.
 
-    Objects owned by pods are normally excluded. Tables written by 0.8.0 or earlier do not record ownership, so if one
-    of them is present, pod-owned objects are counted in every table. Custom resources that are known to consist only of
-    pod-owned objects are still excluded.
+    Objects owned by pods are normally excluded. This is not possible if any table was written by backstay 0.8.0 or
+    earlier, which did not record ownership. In that case, only the custom resources whose objects are known to be all
+    owned by pods are excluded.
     """
     counts = [table.resources_without_pods() for table in tables]
     if all(table.of_pods is not None for table in tables):

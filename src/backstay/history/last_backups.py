@@ -64,8 +64,8 @@ class LastBackup:
     """
     path: Path | None = None
     compared_since: int | None = None
-    """The revision of this host's first backup in this destination. If keys were lost before that revision, no backup
-    was put on hold (protected from deletion) as a result.
+    """The revision of this host's first backup in this destination. The host's data loss checks start at this revision,
+    so they have not protected any backup from before an earlier loss of keys.
     """
     cluster_id: str = ""
     """The etcd cluster ID in hex, or empty if unknown."""
@@ -88,10 +88,11 @@ class LastBackup:
     """
 
     def recorded_keys(self, *, is_break: bool) -> int | None:
-        """Return the number of etcd keys to publish for other hosts, or None to publish no count.
+        """Return the key count to share with other hosts for their data loss checks, or None if no count should be
+        shared.
 
-        The count of an extra (unscheduled) backup is published only if that backup detected data loss (`is_break`).
-        Otherwise, the additional count could make a mass deletion look like a gradual decline.
+        An extra (unscheduled) backup shares its count only if it detected data loss (`is_break`). An additional count
+        between two regular backups could otherwise make a mass deletion look like a gradual decline.
         """
         return None if self.is_extra and not is_break else self.state.counted_keys
 
@@ -111,9 +112,9 @@ class LastBackup:
         """Check whether this backup was taken from the same etcd as `earlier`, even if that etcd has since lost its
         data.
 
-        Matching IDs are not sufficient, because every etcd with the default configuration has the same IDs. Neither are
-        advertised addresses, because several containers may advertise localhost:2379 while being reached on different
-        ports. Older releases did not record `endpoint`.
+        No single property is always enough to tell. Every etcd with the default configuration has the same IDs. Several
+        containers may all advertise localhost:2379 while being reached on different ports. The endpoint from which a
+        backup was taken is unknown for backups from older releases.
         """
         if self.endpoint and earlier.endpoint and _socket_of(self.endpoint) == _socket_of(earlier.endpoint):
             return True
@@ -148,9 +149,9 @@ class LastBackup:
 class Memory(NamedTuple):
     """A host's local record of its backups, oldest first.
 
-    The host's latest stored backup can be missing from the record, in which case it is given in `later`. There are two
-    possible causes. If the backup run was killed, `interrupted` holds the backup's fingerprint. Otherwise, the host was
-    rolled back to an earlier state.
+    If the host has stored a newer backup that is missing from this record, that backup is in `later`. Either the backup
+    run was killed before it could update the record, or the host was rolled back to an earlier state. `interrupted` is
+    set only in the first case, and holds the backup's fingerprint.
     """
 
     remembered: Sequence[LastBackup] = ()
@@ -241,8 +242,8 @@ class LastBackups:
     """This host's local record of one cluster's backups in one destination. `destination` is a repository ID or the
     location of plain snapshot files.
 
-    If nothing has been recorded yet, the `inherit` callback supplies the backup to treat as the last one. A new series
-    of backups then starts after that backup.
+    If the record is empty, the `inherit` callback can supply an existing backup to treat as the last one. The host's
+    own backups then form a new numbered series that follows it.
     """
 
     def __init__(
@@ -268,11 +269,11 @@ class LastBackups:
         return [replace(inherited, series=series_of(f"{self._directory.name} {inherited.id}"), number=0)]
 
     def recall(self, find_own: Callable[[Sequence[LastBackup]], Iterable[StoredBackup]]) -> Memory:
-        """Load this host's local record of its backups, and check it against the backups that are stored at the
-        destination.
+        """Load this host's local record of its backups, and check whether the destination has newer backups from this
+        host.
 
-        The callback `find_own` looks up the stored backups. It is given the last recorded backup and the pending
-        backup, if they exist, and returns the backups that this host has stored since. Its errors are propagated.
+        The `find_own` callback returns those newer backups. It receives the last recorded backup and the backup that
+        was still being stored (pending), if they exist. Its errors are propagated.
         """
         known = list(filter(None, (*self.read()[-1:], self._pending())))
         own = list(find_own(known)) if known else []
@@ -284,7 +285,7 @@ class LastBackups:
 
     def counts_elsewhere(self, state: Fingerprint, since: datetime) -> Iterator[KeyCount]:
         """Yield the key counts that this host recorded after `since` when backing up to other destinations. A
-        destination is used only if the etcd data described by `state` may be a continuation of its last backup.
+        destination is skipped if etcd's current data (`state`) cannot have developed from the last backup there.
         """
         for backups in all_last_backups(self._state_directory):
             last = backups[-1]
@@ -327,8 +328,8 @@ class LastBackups:
         self, name: str, state: Fingerprint, max_key_loss: float, *, is_first: bool
     ) -> FollowedDeletion | None:
         backup = next((backup for backup in self.read() if backup.name == name), None)
-        # Ignore a backup inherited from another host or an older release if there has been a recovery since. This host
-        # may be a spare machine on which the deleted keys were recovered, while production is still missing them.
+        # After a recovery, ignore backups that were taken by another host or an older backstay release. This host may
+        # be a spare machine on which the deleted keys were recovered, while production is still missing them.
         if backup is None or (not backup.series and state.recoveries_since(backup.state)):
             return None
         before = backup.fingerprint()
@@ -349,8 +350,9 @@ class LastBackups:
                     file.write([piece])
 
     def add(self, backup: LastBackup, continued: LastBackup | None) -> None:
-        """Remember `backup` on this host in place of `continued`, the earlier backup that it follows on from. An extra
-        (unscheduled) backup does not replace the last regular backup; both are remembered. Write errors are propagated.
+        """Add `backup` to this host's local record, replacing the earlier backup that it follows on from (`continued`).
+        If the new backup is an extra (unscheduled) one, the last regular backup stays in the record too. Write errors
+        are propagated.
         """
         counts: Sequence[KeyCount] = ()
         remembered = self.read()

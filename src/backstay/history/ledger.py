@@ -39,8 +39,8 @@ class Compared:
     changes archived after it, if any.
     """
     previous: str = ""
-    """The name of the backup that precedes the new one. This is normally the baseline backup, `last`. If the host
-    itself was rolled back, it has no record of a backup that it took after `last`, and this field names that backup.
+    """The name of the backup that precedes the new one. This is normally the backup that was used for the comparison
+    (`last`). If the host was rolled back, it is instead the newer backup that is missing from the host's record.
     """
     broken: Break | None = None
     """The history break after the `previous` backup, if any."""
@@ -49,8 +49,8 @@ class Compared:
     history break, although the changes archived after it can.
     """
     has_left_history: bool = False
-    """Whether etcd's revision history no longer continues from the backup used for comparison, or from the changes
-    archived after it. A difference that a recovery explains is ignored, unless that backup is empty.
+    """Whether etcd's revision history has diverged from the backup used for the comparison, or from the changes
+    archived after that backup. A divergence caused by a deliberate recovery normally does not count.
     """
     is_overtaken: bool = False
     """Whether this host's last backup is ahead of the new backup even though no data was lost. Either the last backup
@@ -74,12 +74,12 @@ class BreakHold(NamedTuple):
 
 
 class KnownBreaks(NamedTuple):
-    """The backups, and which of them were protected by a retention hold because of a history break (evidence of data
-    loss).
+    """What is already known about data losses (history breaks) in a destination: its backups, and which of them were
+    put on hold because of a loss.
 
     * `ever_held`: the backups that have been on hold at any time
     * `still_held`: the backups that are still on hold
-    * `given_up`: the backups that were individually released from their hold
+    * `given_up`: the individual backups that have been explicitly allowed to expire
     """
 
     backups: Sequence[StoredBackup] = ()
@@ -89,10 +89,10 @@ class KnownBreaks(NamedTuple):
 
 
 class LastCopy(NamedTuple):
-    """A backup that may be the last copy of the data from before etcd lost data (a history break).
+    """A backup that may be the last remaining copy of data that etcd has lost.
 
-    `is_later` is true if this backup is newer than the backup used as the baseline for the comparison, but was taken
-    before etcd diverged from the baseline's history.
+    The loss was detected by comparing etcd with a baseline backup. `is_later` is true if this backup was taken after
+    the baseline but before etcd's history diverged.
     """
 
     name: str
@@ -100,8 +100,8 @@ class LastCopy(NamedTuple):
 
 
 class ReleaseReason(Enum):
-    """The reason why a backup is allowed to expire as an exception. Normally, a backup can expire only after a later
-    backup has recorded a comparison with it.
+    """The reason for explicitly allowing a backup to expire. This is normally unnecessary, because a backup can expire
+    once a later backup has recorded a comparison with it.
     """
 
     CONTINUED = auto()

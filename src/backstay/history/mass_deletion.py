@@ -49,7 +49,7 @@ def revision_before_fall(archive: RepositorySource, since: Revision, max_key_los
     deleted = _count_deleted(archive, since)
     if not deleted:
         return None
-    # If there were at least this many keys, the deleted fraction is below `max_key_loss`, so counting can stop there.
+    # Stop counting once there are so many keys that the deleted fraction must be below `max_key_loss`.
     enough = int(deleted / max_key_loss) + 1
     backed_up = set(islice(_counted_keys(archive, since), enough))
     if len(backed_up) == enough:
@@ -63,11 +63,11 @@ def revision_before_fall(archive: RepositorySource, since: Revision, max_key_los
 
 
 def last_state(lives: Sequence[Life], seconds: Mapping[int, int]) -> tuple[int, int]:
-    """Return the revision just before a mass deletion of these keys, and the largest number of them that existed at the
-    same time. `seconds` maps times to archived revisions.
+    """Return the revision just before a mass deletion, and the largest number of the deleted keys (`lives`) that
+    existed at the same time. `seconds` maps times to archived revisions.
 
-    If nearly all of the keys were deleted in one burst, the revision before that burst is returned. The other deletions
-    are treated as routine, because going back far enough to undo them would discard hours of writes.
+    If nearly all of the keys were deleted in one burst, the revision before that burst is returned. Deletions outside
+    the burst are treated as routine, because going back far enough to undo them would discard hours of writes.
     """
     revision, most = _revision_with_most(lives)
     for fall in _split_at_pauses(lives, seconds):
@@ -78,9 +78,10 @@ def last_state(lives: Sequence[Life], seconds: Mapping[int, int]) -> tuple[int, 
 
 
 def _split_at_pauses(lives: Sequence[Life], seconds: Mapping[int, int]) -> Iterator[list[Life]]:
-    """Group the deleted keys into bursts of deletions, in deletion order. Each of `lives` holds the revisions at which
-    a key was written and deleted. `seconds` maps times to revisions, and a new group starts after each pause that it
-    shows.
+    """Split the deleted keys into bursts, in deletion order. A new burst starts when more than `PAUSE_SECONDS` pass
+    between two deletions.
+
+    Each item in `lives` holds the revisions at which a key was written and deleted. `seconds` maps times to revisions.
     """
     times = sorted(seconds, key=lambda second: (seconds[second], second))
     revisions = [seconds[second] for second in times]

@@ -69,8 +69,8 @@ def before_breaks(backups: Sequence[StoredBackup], held: Collection[str]) -> set
     """Return the backups in `held` and the earlier backups that are affected by the same data loss (history break).
     Handling them together means that the operator is asked about each loss only once.
 
-    For each held backup, the search goes back through its lineage (chain of backups) for as long as each backup was
-    found to continue the one that it was compared with.
+    The earlier backups are found by following the recorded comparisons backwards from each held backup. The search
+    stays within one lineage (chain of backups) and continues for as long as the comparisons show no data loss.
     """
     found = set(held)
     positions = {backup.id: position for position, backup in enumerate(backups)} if held else {}
@@ -86,12 +86,11 @@ def before_breaks(backups: Sequence[StoredBackup], held: Collection[str]) -> set
 
 
 def _counted_as_compared(backups: Sequence[StoredBackup]) -> Iterable[str]:
-    """Yield the backups that may expire although they were never compared with a later backup. These were taken by
-    hosts that keep no local state and so cannot compare backups. The last such backup for each signing key and lineage
-    (chain of backups) is not yielded.
+    """Yield the backups that may expire without ever being compared with a later backup, because their host keeps no
+    local state and so cannot compare backups.
 
-    Any host's first backup looks like one of these, until a second backup shows that the host keeps its state
-    directory.
+    The last such backup for each signing key and lineage (chain of backups) is retained. Any host's first backup can
+    look like one of these until a second backup shows that the host keeps its state directory.
     """
     comparisons = [(backup.signer, backup.comparison) for backup in backups if backup.comparison]
     followed = {own.other for _, own in comparisons if own.outcome is not ComparisonResult.REPLACES}

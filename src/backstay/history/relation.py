@@ -228,10 +228,10 @@ def _has_write(records: RecordIndex, key: int, revision: int) -> bool:
 
 
 def _old_keys_fit(new: KeyTable, old: KeyTable, revision: int) -> bool:
-    """Check whether the keys in the newer table are consistent with the older table.
+    """Check whether the keys in `new` could have developed from the keys in `old`, which is the table at `revision`.
 
-    Every key in `new` that was created at or before `revision` must also be in `old`. It must be unchanged there, or
-    have a lower version if it was modified after `revision`.
+    Every key in `new` that was created at or before `revision` must also be in `old`. If the key has been modified
+    since, its version must have increased. Otherwise, it must be unchanged.
     """
     at = 0
     positions = None if new.is_sorted and old.is_sorted else {key: at for at, key in enumerate(old.hashes)}

@@ -108,11 +108,11 @@ def _is_decided(ledger: Ledger, hold: BreakHold, found: Compared, max_key_loss: 
 
 
 def _release_recovered(ledger: Ledger, found: Compared, max_key_loss: float) -> None:
-    """Allow old backups to expire after a recovery, although they were never compared with a later backup. This applies
-    to backups whose data the recovery either preserved or explicitly discarded.
+    """After a recovery, allow the backups whose data it preserved or explicitly discarded to expire, even though they
+    were never compared with a later backup.
 
-    The check is expensive, so it normally runs only for the first backup after a recovery. It is repeated for later
-    backups if the recovery discarded data and one of the hosts from before the recovery has had its key revoked.
+    The check is expensive, so it normally runs only for the first backup after a recovery. If the recovery discarded
+    data, it also runs for later backups once a host from before the recovery has had its key revoked.
     """
     state = found.new.state
     recovery = state.recoveries[-1]

@@ -124,9 +124,9 @@ def _end_of_history(repository: Repository, hold: Hold, held: Manifest) -> datet
         return abandoned
     archived = timeline.archive_end().time if points else None
     times = [held.time, *(point.time for point in points)]
-    # Ignore the end time of the change archive if it is later than the hold, because the clock of a host that was
-    # rolled back may be behind. The exception is a hold for lost changes: no later batch is added to those backups, so
-    # the end time is reliable.
+    # Do not trust an archive end time that is later than the hold, because the clock of a rolled-back host may be
+    # behind. If the hold is for lost archived changes, however, the archive is never extended afterwards, so its end
+    # time is reliable.
     if archived is not None and (archived <= hold.time or hold.break_kind is BreakKind.CHANGES_LOST):
         times.append(archived)
     return max(times)

@@ -48,12 +48,12 @@ def uncompared_points(repository: Repository, catalogue: Catalogue, *, at: datet
 def released_backups(
     repository: Repository, catalogue: Catalogue | None = None, *, rolled_back: Collection[str] = ()
 ) -> frozenset[str]:
-    """Return the IDs of the backups whose data no longer has to be reported as missing from etcd, by any host or
-    command.
+    """Return the IDs of the backups whose data an operator no longer needs, so that no host or command reports that
+    data as missing from etcd.
 
-    A backup qualifies if an operator has allowed it to expire, or has accepted a data loss (history break) that
-    followed it, unless it is still on hold for a history break. Decisions made by the recoveries in `rolled_back` are
-    ignored.
+    The operator has either allowed the backup to expire or accepted a data loss (history break) that followed it.
+    Backups that are still on hold for a history break are excluded. A hold counts as still active if it was lifted by
+    one of the recoveries in `rolled_back`.
     """
     holds = _break_holds(repository)
     in_force = [hold for hold in holds if hold.release is None or recovery_that_released(hold) in rolled_back]
@@ -68,11 +68,11 @@ def released_backups(
 
 
 def held_before_breaks(holds: Iterable[Hold], catalogue: Catalogue) -> set[str]:
-    """Return the IDs of the held backups that were taken before the history break (evidence of data loss).
+    """Return the IDs of the held backups that were taken before the data loss (history break).
 
-    A hold can also cover the first backup after the break, if that backup stores the archived changes leading up to the
-    break. That backup stays protected when the operator acknowledges the break, so it is returned only if a recovery
-    has replaced its data.
+    A hold can also include the first backup after the loss, if that backup stores the archived changes leading up to
+    the loss. That backup must stay protected when the operator acknowledges the loss, so it is omitted unless a
+    recovery has replaced its data.
     """
     found: set[str] = set()
     for hold in holds:

@@ -30,9 +30,9 @@ def without_spares(repository: Repository, record: Record, remembered: Collectio
     """Return the audit log `record` without the entries written by spare machines. Their entries about deleted backups
     are kept, because a deletion affects all hosts.
 
-    A new host may be a replacement for a lost host rather than a spare. It counts as a spare only if an earlier chain
-    of backups (lineage) stayed in use after the new host started its own. An earlier lineage stayed in use if it has a
-    later backup, or if `remembered` shows that this host still writes to it.
+    A new host may be a replacement for a lost host rather than a spare. It counts as a spare only if an older chain of
+    backups (lineage) is still in use alongside the one that it started. This is the case if the older lineage has a
+    later backup, or if this host's local record (`remembered`) shows that it still writes to that lineage.
     """
     backups = [
         entry for entry in record.entries if entry.kind is Kind.BACKUP and entry.subject and not entry.repository
@@ -57,10 +57,11 @@ def without_spares(repository: Repository, record: Record, remembered: Collectio
 def _of_newer_hosts(
     repository: Repository, signed: Iterable[tuple[str, str]], own_backups: Collection[str]
 ) -> set[str]:
-    """Return the lineages (chains of backups) that were written only by newer hosts.
+    """Return the lineages (chains of backups) that were written only by hosts that were added to the repository after
+    the established hosts.
 
-    The hosts that wrote the lineages of `own_backups` are the earlier hosts. A host is newer if it was given access to
-    the repository after all of them. If the keys of all earlier hosts have been revoked, the result is empty.
+    The established hosts are the ones that wrote the lineages of `own_backups`. If all of their keys have been revoked,
+    the newer hosts have replaced them, so the result is empty.
 
     `signed` contains (lineage, signing key) pairs.
     """

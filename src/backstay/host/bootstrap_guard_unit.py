@@ -52,9 +52,9 @@ _SETTING = re.compile(r"""["']?(?P<name>initial-cluster(?:-state)?|discovery[\w-
 
 
 def guard_file(files: HostFiles, unit: str) -> Path:
-    """Return the file in which to write the settings that stop etcd from creating a new cluster (the bootstrap guard).
-    This is etcd's `--config-file` if it has one, and otherwise a systemd drop-in, although `guard_unit` may edit an
-    environment file instead of the drop-in.
+    """Return the file for the bootstrap guard, the settings that stop etcd from creating a new cluster. This is etcd's
+    `--config-file` if it has one, or else a systemd drop-in. `guard_unit` may edit an environment file instead of
+    writing the drop-in.
 
     Raises `ValueError` if the unit cannot be parsed, and may raise `OSError`.
     """
@@ -63,7 +63,9 @@ def guard_file(files: HostFiles, unit: str) -> Path:
 
 
 def environment_file(files: HostFiles, unit: str) -> Path | None:
-    """Return the environment file that `guard_unit` may edit, or None if there is none. Raises the same errors as `guard_file`."""
+    """Return the environment file in which `guard_unit` may write the settings that stop etcd from creating a new
+    cluster, or None if there is none. Raises the same errors as `guard_file`.
+    """
     service = shell_scripts.unwrapped(files, systemd_unit.read_service(files, _unit_file(files, unit)))
     # The unit's environment variables are not passed to the container.
     if container_commands.container_of(service.words) is not None:
@@ -87,8 +89,7 @@ def guard_unit(files: HostFiles, unit: str, name: str, peer_urls: Iterable[str],
     if drop_in.name != DROP_IN:
         rewrite(disk, drop_in, _with_settings(drop_in.read_text(), wanted).encode())
         return
-    # Remove any drop-in that was written earlier to stop etcd from creating a new cluster. The new drop-in must be
-    # based on the unit's original settings.
+    # Remove the drop-in from any earlier run, so that the new one is based on the unit's original settings.
     drop_in.unlink(missing_ok=True)
     if _is_guarded(files, unit_file, wanted):
         return

@@ -47,11 +47,11 @@ class Supervisor(Enum):
 class Component:
     """A control-plane component on a host.
 
-    `place` is the name of its unit, container or pod, or the local path of its manifest. For a manually started
-    component, it is the start command.
+    `place` identifies the component to its supervisor: the name of a unit, container or pod, or the local path of a
+    manifest. For a manually started component, it is the start command.
 
-    `data_directories` contains the possible values of etcd's `--data-dir`: the path inside the container and the path
-    on the host. It is empty for other components.
+    `data_directories` is set only for etcd. It contains the paths of the data directory inside the container and on the
+    host, either of which may be the value of `--data-dir`.
     """
 
     name: str

@@ -1,8 +1,8 @@
-"""Decides which binaries backstay may run without the user specifying them. It also keeps a binary open if it has no
-usable path, so that it can still be executed.
+"""Decides which binaries backstay may run without the user specifying them. If such a binary has no usable path, it is
+kept open and run through its file descriptor.
 
-backstay usually runs as root, and any user or pod can name a binary `etcd`. A binary is therefore trusted only if
-nobody except root or the current user could have chosen its content.
+backstay usually runs as root, and any user or pod can create a binary named `etcd`. A binary is therefore trusted only
+if nobody except root or the current user could have controlled its content.
 """
 
 import os
@@ -35,8 +35,8 @@ def program_of(process: Process, proc: Path = _PROC) -> Path | None:
     """Return a path to the executable of `process`, or None if the executable is not trusted. The path stays valid
     after that process exits.
 
-    The process must belong to root or the current user, and must run on the host, in a static pod or in backstay's own
-    pod. Root in any other container is not trusted.
+    The executable is trusted only if the process belongs to root or the current user, and runs directly on the host, in
+    a static pod or in backstay's own pod. A process in any other container is not trusted, even if it runs as root.
     """
     try:
         # Read everything through one directory descriptor, so that PID reuse cannot mix up two processes.
@@ -69,7 +69,9 @@ def in_memory(content: IO[bytes], name: str) -> Path:
 
 
 def is_stale(path: Path) -> bool:
-    """Check whether `path` is a `/proc/PID/fd` path created by another backstay process, whose PID may since have been reused."""
+    """Check whether `path` is a `/proc/PID/fd` path from another backstay process. Such a path is unsafe to use,
+    because the PID may since have been reused.
+    """
     return path.match("/proc/*/fd/*") and path not in _held.values()
 
 

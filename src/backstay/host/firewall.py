@@ -81,8 +81,11 @@ def dropping_rule(ruleset: str, connection: NewConnection) -> str:
 def _walk(
     name: str, chains: Mapping[str, Sequence[str]], connection: NewConnection, reached: _Match, *, depth: int
 ) -> str | None:
-    """Evaluate a chain and return the rule that drops the packet. Return an empty string if the packet may be accepted,
-    or None if the chain makes no decision.
+    """Evaluate an nftables chain for a new connection. Return one of the following:
+
+    * the rule that drops the connection
+    * an empty string if the connection may be accepted
+    * None if the chain makes no decision
     """
     if depth > _MOST_JUMPS:
         return ""

@@ -28,8 +28,8 @@ device instead.
 
 
 class _Entry(NamedTuple):
-    """A file in an image layer. `kind` is a `stat.S_IF*` constant. `target` is a symlink's target, or the name of the
-    entry that holds a file's content.
+    """A file in an image layer. `kind` is a `stat.S_IF*` constant. For a symlink, `target` is the link's target. For
+    other files, it is the name under which the layer stores the file's content.
     """
 
     layer: Path
@@ -79,8 +79,8 @@ def _entry(layer: Path, name: str) -> _Entry | None:
         return _index(layer).get(name)
     path = layer / name
     if path.parent.resolve() != layer.resolve() / posixpath.dirname(name) or not os.path.lexists(path):
-        # The file is missing, or its parent is a symlink in this layer that an upper layer has replaced with a
-        # directory.
+        # This layer does not contain the file. Do not follow a symlink in the parent path, because an upper layer has
+        # replaced that symlink with a directory.
         return None
     kind = stat.S_IFMT(path.lstat().st_mode)
     return _Entry(layer, kind, os.readlink(path) if kind == stat.S_IFLNK else name)

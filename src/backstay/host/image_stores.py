@@ -118,8 +118,8 @@ def _of_containerd(root: Path, is_wanted: Wanted) -> Iterator[StoredImage]:
 
 
 def _manifests(blobs: Path, digest: str) -> Iterator[tuple[Any, Any]]:
-    """Yield each image manifest under `digest` with its configuration. For a multi-platform index, only the platforms
-    that were pulled are present.
+    """Yield (manifest, configuration) for the image with this `digest`. For a multi-platform image, yield one pair for
+    each platform that has been pulled.
     """
     with contextlib.suppress(FileNotFoundError):
         document = _json(_by_digest(blobs, digest))

@@ -45,10 +45,11 @@ _PAUSE_SETTING = re.compile(r"""^\s*(?:sandbox|sandbox_image|pause_image)\s*=\s*
 
 @dataclass(frozen=True, slots=True)
 class NeededImage:
-    """A container image and the names of the pods that need it. `is_present` is None if unknown.
+    """A container image and the names of the pods that need it.
 
-    For the pause image, `name` is empty if the runtime does not report it. `is_always_pulled` is true if the kubelet
-    contacts the registry on every start, even if the image is present.
+    * `name`: the image name; empty for a pause image that the runtime does not report
+    * `is_present`: whether the runtime has the image, or None if unknown
+    * `is_always_pulled`: whether the kubelet contacts the registry on every start, even if the image is present
     """
 
     name: str
@@ -69,9 +70,10 @@ class NeededImage:
 class ImageState:
     """The status of the kubelet's container runtime and its images.
 
-    `endpoint` is empty if no runtime was found. `answers` is False if the runtime is down and None if its status is
-    unknown; in both cases `why` gives the reason. `is_collecting` is true if the image `disk` is so full that the
-    kubelet garbage-collects unused images.
+    * `endpoint`: the runtime's endpoint, or empty if no runtime was found
+    * `answers`: True if the runtime is working, False if it is down, or None if unknown
+    * `why`: the reason that the runtime is down or its status is unknown
+    * `is_collecting`: whether the image disk is so full that the kubelet garbage-collects unused images
     """
 
     endpoint: str

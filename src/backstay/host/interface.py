@@ -27,15 +27,16 @@ def is_proxy(words: Sequence[str]) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Process:
-    """A running process. `arguments` is the full command line, including the command name in `arguments[0]`.
+    """A running process.
 
-    `is_workload` is true if the process runs in a pod created through the API server or in a lab, and is therefore not
-    a host process. `is_stopped` is true if it has been suspended by a signal. `unit` and `static_pod` (a pod UID) are
-    derived from its cgroup, and are empty if not applicable.
+    * `arguments`: the full command line, including the command name
+    * `is_workload`: whether it runs in a pod created through the API server or in a `backstay lab` practice cluster
+    * `is_stopped`: whether it has been suspended by a signal
+    * `unit`, `static_pod`: its systemd unit and static pod UID according to its cgroup, or empty if not applicable
+    * `container_root`: the path to its file system, if that differs from the host's
 
     `variables`, `working_directory` and `container_root` are read only for control-plane components, and only if the
-    current user has permission. `container_root` is the path to the process's file system if it differs from the
-    host's.
+    current user has permission.
     """
 
     pid: int

@@ -15,7 +15,9 @@ _STEAL_COLUMN = 8
 
 
 def processor_wait_seconds(host: Host, pids: Iterable[int]) -> float:
-    """Return the cumulative run queue wait time of these processes' threads, plus the average steal time per CPU, in seconds."""
+    """Return the total time, in seconds, that these processes have spent waiting for a CPU. This is the run queue wait
+    time of all their threads, plus the average steal time per CPU.
+    """
     seconds = 0.0
     with contextlib.suppress(OSError, ValueError, IndexError):
         ticks = int(host.path("/proc/stat").read_text(encoding="ascii").split()[_STEAL_COLUMN])

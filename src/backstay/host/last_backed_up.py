@@ -1,8 +1,8 @@
 """Records which data directory was last backed up at each address. This is needed to find the data of an etcd that has
 no systemd unit, manifest or container on this host.
 
-backstay also saves etcd's command line, but cannot rely on it. If etcd has more Linux capabilities than the backup
-service, the service may not be permitted to read etcd's settings.
+backstay also saves the command line and settings of such an etcd, but that is not always possible. If etcd has more
+Linux capabilities than the backup service, the service may not be permitted to read them.
 """
 
 import hashlib
@@ -26,7 +26,7 @@ _SUFFIX = ".last"
 
 
 class LastBackedUp(NamedTuple):
-    """A record of the etcd that is being backed up at `endpoints`. `directory` is its data directory, or None if
+    """A record of the etcd that was last backed up at `endpoints`. `directory` is its data directory, or None if
     unknown. `since` is the Unix time at which backups of this etcd began.
     """
 
@@ -63,8 +63,8 @@ def save_backed_up(state: Path, configuration: str, endpoints: Sequence[str], di
 
 
 def forget_backed_up(last: LastBackedUp) -> None:
-    """Forget which data directory was last backed up at an address. This is used when an installed etcd has replaced
-    the manually started one at that address.
+    """Delete the record of which data directory was last backed up at an address. This is used when a manually started
+    etcd has been replaced by an installed one at the same address.
     """
     with suppress(OSError):
         last.file.unlink()

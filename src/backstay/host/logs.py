@@ -16,8 +16,8 @@ from backstay.text.plural import counted
 LONGEST = 300
 """The maximum length of a quoted log message, in characters."""
 SHORT_LIFE_SECONDS = 600
-"""The lifetime below which an etcd process counts as short-lived. The kubelet or systemd kills etcd if it is not ready
-within a few minutes of starting.
+"""An etcd process that runs for less than this time counts as short-lived. The kubelet or systemd kills etcd if it is
+not ready within a few minutes of starting.
 """
 BEGINS = re.compile(r"starting an etcd server|etcd Version: ")
 SERVES = "ready to serve client requests"
@@ -68,10 +68,10 @@ class DatedLine(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Life:
-    """The lifetime of one etcd process, reconstructed from log output.
+    """One run of an etcd process, reconstructed from log output.
 
-    `started` is None if the log begins after the process started, and `replaced` is None if no later process has
-    started.
+    `started` is its start time, or None if the log does not go back that far. `replaced` is the start time of the next
+    process, or None if no later process has started.
     """
 
     started: float | None
@@ -89,12 +89,13 @@ class Life:
 
 @dataclass(frozen=True, slots=True)
 class Log:
-    """etcd's log since it last became ready, oldest line first. A line without a timestamp takes the time of the
-    previous line.
-    * `place` is the log file, or the command that displays the log.
-    * `killed` is the number of consecutive times that etcd was stopped within minutes of starting.
-    * `undated` is the number of lines without a timestamp at the end of the log.
-    * `modified` is the log file's modification time.
+    """The lines that etcd has logged since it last became ready, oldest first. A line without a timestamp is given the
+    time of the previous line.
+
+    * `place`: the log file, or the command that displays the log
+    * `killed`: the number of consecutive times that etcd was stopped within minutes of starting
+    * `undated`: the number of lines without a timestamp at the end of the log
+    * `modified`: the log file's modification time
     """
 
     place: str
@@ -110,9 +111,9 @@ class Log:
     def is_older(self, number: int, moment: datetime) -> bool:
         """Check whether log line `number` is known to have been written before `moment`.
 
-        Lines at the end of the log may have no timestamp, because etcd rejects invalid flags before it sets up its
-        logger. Such lines may come from a later start than the line before them, so they are dated by the log's
-        modification time.
+        If etcd is started with invalid flags, it exits before setting up its logger, so the last lines of the log have
+        no timestamp. The preceding line may be from an earlier run, so these lines are dated by the log file's
+        modification time instead.
         """
         is_undated = self.modified is not None and number >= len(self.lines) - self.undated
         written = self.modified if is_undated else self.times[number]
@@ -120,8 +121,8 @@ class Log:
 
     @property
     def last_error(self) -> str:
-        """The latest error with its timestamp or, failing that, etcd's last line before systemd reported a failure.
-        Empty if there is neither.
+        """The latest error in the log, with its timestamp. If no error was logged, this is etcd's last line before
+        systemd reported a failure, or an empty string if there is no such line.
         """
         numbers = range(len(self.lines) - 1, -1, -1)
         errors = [number for number in numbers if is_error(self.lines[number])]
@@ -131,7 +132,9 @@ class Log:
 
     @property
     def last_words(self) -> str:
-        """The reason why the process exited: its own error, otherwise its supervisor's report or a signal. Empty if unknown."""
+        """The reason why the process exited, or an empty string if unknown. An error that the process logged is
+        preferred, followed by its supervisor's exit message and then by evidence that it was stopped by a signal.
+        """
         for is_relevant in (_FATAL_OF_KUBERNETES.search, is_error, _EXIT.search):
             if line := next(filter(is_relevant, reversed(self.lines)), ""):
                 return message_of(_KLOG_FIELDS.sub(_plain_error, _KLOG_HEADER.sub("", line)))
@@ -315,8 +318,8 @@ def _life_of(lines: Sequence[DatedLine], replaced: float | None) -> Life:
 
 
 def _killed(lives: Sequence[Life]) -> int:
-    """Count the most recent consecutive processes that were stopped soon after starting. The latest process may still
-    be running.
+    """Count how many times in a row etcd was stopped soon after starting, working backwards from the latest run. A
+    process that is still running is not counted.
     """
     count = 0
     for life in reversed(lives):

@@ -55,12 +55,12 @@ class ManualEtcd(NamedTuple):
 
 
 class ManualHost(LocalHost):
-    """The host of a manually started etcd. Its journals are stored in the user's `state` directory, so root is not
-    required.
+    """The host of a manually started etcd. backstay stores its journals for this host in the user's `state` directory,
+    so root is not required.
 
-    `neighbours` are the data directories of the other known etcd instances. `former` are the data directories that this
-    etcd used previously. They matter because a server that is started from a different working directory appears to
-    have lost its data.
+    `neighbours` lists the data directories of the other known etcd instances. `former` lists the data directories that
+    this etcd used previously. If etcd is restarted from a different working directory and appears to have lost its
+    data, the data may be in one of those.
     """
 
     def __init__(
@@ -106,11 +106,11 @@ def trusted_etcds(host: Host) -> list[ManualEtcd]:
 
 
 def hidden_etcds(host: Host) -> list[Process]:
-    """Return the etcd processes for which only the command line is readable, even though backstay runs as root or as
-    the same user.
+    """Return the etcd processes whose settings backstay cannot read, apart from the command line, even though it runs
+    as root or as the same user.
 
-    Linux hides the environment, working directory and open files of a process that has more capabilities than the
-    caller.
+    This happens when etcd has more Linux capabilities than backstay. Linux then hides the process's environment,
+    working directory and open files.
     """
     own = (one for one in _etcd_processes(host) if os.geteuid() in (0, one.uid))
     return [process for process in own if not process.working_directory]

@@ -59,15 +59,14 @@ def give_restored(directory: Path, *paths: Path | None) -> None:
 
 
 def give_tree(root: Path, user: int, group: int, *, mode: int | None = None, label: str = "") -> None:
-    """If this process is running as root, recursively set the owner, group and SELinux label of a directory tree that
-    root still owns.
+    """Recursively set the owner, group and SELinux label of a directory tree. This is skipped unless the process runs
+    as root and root still owns the tree.
 
-    Then apply `mode` to the top directory, even when not running as root. Raises `OSError` on failure.
+    `mode`, if given, is always applied to the top directory. Raises `OSError` on failure.
     """
     held = os.open(root, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC)
     try:
-        # Change ownership only while the directory belongs to the root user. Any other owner means that an earlier
-        # attempt has already made the change.
+        # If root no longer owns the directory, an earlier attempt has already changed the owner.
         if os.geteuid() == 0 == os.fstat(held).st_uid:
             for _, folders, files, dir_fd in os.fwalk(".", topdown=False, dir_fd=held):
                 for name in (*folders, *files):

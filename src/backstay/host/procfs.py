@@ -196,8 +196,8 @@ def lock_holder(proc: Path, file: os.stat_result) -> LockHolder | None:
 
 
 def _has_locked(proc: Path, holder: int, mark: str, file: os.stat_result) -> bool:
-    """Check whether the process with the PID `holder` has `file` open and locked. If `holder` is -1, all processes are
-    searched. `mark` is the lock's device and inode as shown in `/proc/locks`.
+    """Check whether the process with the PID `holder` has `file` open and locked. If the PID is -1 (unknown), check all
+    processes. `mark` identifies the lock by device and inode, in the format of `/proc/locks`.
     """
     for pid in [holder] if holder > 0 else _pids(proc):
         for link, _ in descriptors(proc, pid):

@@ -153,8 +153,8 @@ class AwsCredentials:
         settings and the secrets of backstay and etcd.
         """
         given = self._environment
-        # The caller may pass a partial environment, so inherit the settings that restrict where botocore searches for
-        # credentials.
+        # Some variables restrict where botocore searches for credentials. Copy them from this process's environment,
+        # because the environment passed by the caller may not include them.
         inherited = ("AWS_EC2_METADATA_DISABLED", *(() if "HOME" in given else _FILES))
         return {
             "AWS_METADATA_SERVICE_TIMEOUT": "2",

@@ -29,12 +29,13 @@ def pem_text(content: bytes) -> str:
 
 
 def client_context(authority: str = "", authority_pem: str = "", *, trust: Trust = Trust.SYSTEM) -> ssl.SSLContext:
-    """Return a client context that trusts the CAs in the file `authority` and in `authority_pem`. If neither is given,
-    `trust` applies. `Trust.ANY` always disables verification.
+    """Return a TLS client context that trusts the CAs in the file `authority` and the PEM text `authority_pem`. If
+    neither is given, `trust` determines which CAs are trusted. `Trust.ANY` disables verification, even if CAs are
+    given.
 
-    Like Go and curl, the context accepts a CA without the `keyUsage` extension, which `openssl req -x509` omits and
-    `ssl.create_default_context` requires. An intermediate or server certificate can also be the trust anchor. Raises
-    `OSError` or `ValueError` if a CA cannot be loaded.
+    Unlike `ssl.create_default_context`, and like Go and curl, the context accepts a CA without the `keyUsage`
+    extension, because `openssl req -x509` omits it. An intermediate or server certificate can also be the trust anchor.
+    Raises `OSError` or `ValueError` if a CA cannot be loaded.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN

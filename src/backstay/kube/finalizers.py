@@ -72,7 +72,9 @@ def is_gone(json: JsonObject | None) -> bool:
 
 
 def is_same_and_whole(before: JsonObject | None, now: JsonObject | None) -> bool:
-    """Check whether `now` is the same object as `before` and is not terminating. Pass None for `before` if it cannot be read."""
+    """Check whether the live object `now` exists, is not terminating and has the same UID as its earlier version
+    `before`. If the earlier version cannot be read, pass None to skip the UID comparison.
+    """
     return (
         now is not None
         and not is_terminating(now)
@@ -118,7 +120,7 @@ def without_deletion(json: JsonObject) -> JsonObject:
 
 
 def unfinished_deletion(change: ObjectChange) -> PendingDeletion | None:
-    """Return the state of the deletion if `change` reports an object as deleted while the object is still Terminating.
-    Return None for any other change.
+    """If `change` is the deletion of an object that is still Terminating, return the details of the pending deletion.
+    Otherwise, return None.
     """
     return pending_deletion(change.after.json) if change.change is Change.DELETED and change.after is not None else None

@@ -89,8 +89,8 @@ def _add(branch: Branch, keys: int, size: int) -> None:
 def _with_keys(entries: Iterable[Sized], depth: int) -> Iterator[tuple[bytes, int, int]]:
     """Yield the path, key count and value size of each entry in the tree.
 
-    Directories at or below the deepest level are yielded as totals. Keys in shallower directories are yielded
-    individually.
+    Keys in directories within the `depth` limit are yielded individually. Deeper keys are yielded as totals under their
+    directory's path.
     """
     current, is_deep, keys, size = None, False, 0, 0
     for entry in entries:

@@ -218,8 +218,8 @@ def parts_of(word: str) -> list[str]:
 def replaced(
     words: Sequence[str], objects: Objects, namespace: str | None
 ) -> tuple[frozenset[bytes], frozenset[bytes]]:
-    """Return two sets of etcd keys for `--overwrite`: the objects selected individually, and the objects selected by
-    type.
+    """Resolve the arguments of `--overwrite` to etcd keys. Return two sets: the objects that were specified by name,
+    and the objects that were selected by their type.
 
     Errors from `chosen` are propagated.
     """

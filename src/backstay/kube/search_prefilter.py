@@ -30,19 +30,20 @@ _ESCAPED = re.compile(r"[\x00-\x1f\x7f\"\\<>&\u2028\u2029\ufffd]")
 _ESCAPES = (b"\\u", b"\\/")
 """JSON escape sequences that could hide the search text. Values that contain them are always decoded."""
 _ALWAYS_DECODED = (b"CustomResourceDefinition", *(f'"kind":"{kind}"'.encode() for kind in BASE64_FIELDS))
-"""Byte strings that identify the Kubernetes kinds whose JSON is always decoded before searching. These kinds can
-contain text that does not appear in the raw bytes.
+"""Byte strings that identify the kinds that are always decoded before a search, because their decoded form can contain
+text that does not appear in the stored JSON.
 """
 _TYPE_AT = 6
 _HIDDEN = "redacted: 0 bytes"
 
 
 def sieve_for(wanted: str, release: Release, *, shows_secrets: bool = True, is_default: bool = False) -> Sieve | None:
-    """Return a filter that quickly rules out values that cannot contain the text `wanted`, which is case-sensitive.
-    Return None if no value can be ruled out.
+    """Return a filter that quickly rules out values that cannot contain the case-sensitive search text `wanted`. Return
+    None if every value has to be decoded.
 
-    If `shows_secrets` is false, Secret values are assumed to be redacted before the search. If `is_default` is set, the
-    text may come from a default value in a CRD, so all custom resources pass the filter.
+    If `shows_secrets` is false, Secret values are assumed to be redacted before the search. Set `is_default` if the
+    text may occur in a default value that a CRD defines. Defaults are not stored in the objects, so the filter then
+    accepts all custom resources.
     """
     if not wanted or _NUMBER_OR_TIME.fullmatch(wanted) or _ESCAPED.search(wanted) or _is_printed(wanted):
         return None
@@ -61,7 +62,8 @@ def sieve_for(wanted: str, release: Release, *, shows_secrets: bool = True, is_d
     def lets_through(head: bytes) -> bool:
         if head.startswith(b"{"):
             return is_default or b'"kind":"' not in head or any(kind in head for kind in _ALWAYS_DECODED)
-        # Use only the type field at the start of the envelope. The byte before it holds its length.
+        # Inspect only the object's type, which is the first field of the protobuf envelope and is preceded by a length
+        # byte.
         is_typed = head.startswith(PROTOBUF_MAGIC + b"\n") and len(head) > _TYPE_AT and head[_TYPE_AT - 1] < 0x80
         return not is_typed or is_let_through(head[: _TYPE_AT + head[_TYPE_AT - 1]])
 

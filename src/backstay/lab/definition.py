@@ -61,9 +61,9 @@ class Fact:
     """A condition that the learner must meet to complete a lab. `why_not` returns an empty string if the condition is
     met, and otherwise a one-sentence diagnosis.
 
-    `is_kept` marks a condition that is already true at the start and must still be true at the end. Such a condition is
-    displayed as met only after all preceding conditions are met. Until then, the `still_safe` message tells the learner
-    what has not been lost.
+    If `is_kept` is set, the condition is true from the start and the learner must not break it. It is shown as met only
+    once all preceding conditions are met. Until then, the learner sees the `still_safe` message, which says what has
+    not been lost.
     """
 
     text: str
@@ -103,8 +103,8 @@ class Lab:
     variables: Mapping[str, str] = field(default_factory=dict)
     """Environment variables for the lab's shell. Values can refer to ports by name, as in `http://127.0.0.1:{side}`."""
     watched_key: str = ""
-    """An etcd key that must not exist while the API server is running. If it does, `tools/api_server` records this so
-    that the lab can be graded on it.
+    """An etcd key that the learner must remove before the API server runs. If the key exists while the API server is
+    running, `tools/api_server` records this for grading.
     """
 
     @property

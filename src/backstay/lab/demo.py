@@ -106,9 +106,9 @@ class SampleCluster:
     def play(self, chapter: Chapter) -> Iterator[str]:
         """Prepare the cluster for a chapter of the demo, and yield the command lines to pass to `run`.
 
-        As in a Kubernetes cluster, etcd is compacted only up to a revision that the timer has already archived. A lease
-        may have expired after that revision. Compacting this change before it is archived would interrupt the change
-        archive.
+        As in a Kubernetes cluster, etcd is compacted only up to a revision that has already been archived. There may be
+        newer changes, such as an expired lease, and compacting them before they are archived would leave a gap in the
+        change archive.
         """
         if chapter.is_after_compaction:
             self._archived = min(report.revision for report in read_reports(self._state(), "shop").values())

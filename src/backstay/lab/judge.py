@@ -23,8 +23,8 @@ class FactState(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """The grading result for one of a lab's success conditions, or for its opening question. `why` explains a failure,
-    and is set only for that question and for the first unmet condition.
+    """The grading result for one of a lab's success conditions, or for the question at the start of the lab. `why`
+    explains a failure. It is set only for that question and for the first unmet condition.
     """
 
     text: str

@@ -7,17 +7,17 @@ from itertools import pairwise
 from backstay.policy.deletions import of_last_day
 
 _PAUSES = tuple(timedelta(minutes=minutes) for minutes in (0, 0, 0, 10, 10, 30, 240, 240))
-"""The minimum delay before each successive extra backup within a day. The first delays are short because every host may
-need an extra backup during a rolling reboot or upgrade, and none should wait an hour. A persistent fault causes at most
-eight snapshots a day.
+"""The minimum wait before the first, second and later extra (unscheduled) backups of a day. The first waits are short
+because every host may need an extra backup during a rolling reboot or upgrade, and none should have to wait an hour.
+There are eight entries, so a persistent fault causes at most eight snapshots a day.
 """
 _OVERDUE_SECONDS = 100
-"""The time in seconds after which a change that the archiving host has not stored is overdue. It is long enough for
-that host's timer to fire again.
+"""The number of seconds that the archiving host has to store a change before the change is considered overdue. This is
+long enough for that host's timer to fire again.
 """
 _SAME_RUN_SECONDS = 60
-"""The tolerance in seconds for comparing timestamps from two hosts. Scheduled runs on two hosts that are this close
-together may have seen the same changes.
+"""The tolerance in seconds for comparing timestamps from two hosts. If their scheduled runs are no further apart than
+this, both runs may have seen the same changes.
 """
 
 
@@ -32,12 +32,12 @@ def may_restart(extra_backups: Iterable[datetime], now: datetime) -> bool:
 
 
 def is_abandoned(archived: int, samples: Sequence[tuple[int, int]]) -> bool:
-    """Check whether another host has stopped archiving changes. `archived` is the Unix time of that host's last archive
-    batch.
+    """Check whether another host has stopped archiving changes. `archived` is the Unix time at which that host last
+    wrote to the change archive.
 
-    An old batch is not sufficient evidence, because no batches are written while etcd is idle. `samples` shows whether
-    etcd has changed since then: it contains the `(time, revision)` pairs that this host has observed, newest last. A
-    wrong result causes an unnecessary snapshot but does not lose data.
+    An old timestamp is not enough to conclude this, because nothing is archived while etcd is idle. etcd must also have
+    changed since then. This is determined from `samples`, the `(time, revision)` pairs that this host has observed,
+    newest last. A wrong result causes an unnecessary snapshot but does not lose data.
     """
     now, newest = samples[-1]
     lacks_change = any(second > archived and revision != newest for second, revision in samples)

@@ -9,8 +9,8 @@ from datetime import datetime, timedelta
 from backstay.policy.retention.policy import DAY, Policy
 
 _NEXT_BACKUPS = 3
-"""The number of backups to reserve space for in addition to the retained ones. A new backup is stored before the old
-one is marked for deletion, and the old one then stays in storage for up to two more days.
+"""The number of backups to reserve space for in addition to the retained ones. The space is needed because a new backup
+is stored before an old one is marked for deletion, and a marked backup stays in storage for up to two more days.
 """
 
 
@@ -21,11 +21,11 @@ def days_kept(policy: Policy) -> int:
 
 
 def room_for_backups(kept: int, full_backups: Sequence[int], within: timedelta) -> int:
-    """Return the number of bytes that scheduled backups may add during `within`. `full_backups` contains the sizes of
-    the stored full backups, oldest first.
+    """Estimate how many more bytes scheduled backups may occupy over the period `within`. `full_backups` contains the
+    sizes of the existing full backups, oldest first.
 
-    One full backup is taken each day. Usage grows until `kept` full backups exist, after which retention deletes them
-    as fast as they are added.
+    One full backup is taken each day. Usage grows until the number of full backups reaches `kept`. After that,
+    retention deletes them as fast as they are added.
     """
     return (_growing_days(kept, len(full_backups), within) + _NEXT_BACKUPS) * max(full_backups[-2:], default=0)
 

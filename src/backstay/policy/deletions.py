@@ -10,8 +10,9 @@ ESTABLISHED = 7 * DAY
 than this.
 """
 _DAILY_LIMITS = ((ESTABLISHED, 48), (DAY, 24), (timedelta.min, 12))
-"""The daily limits on extra (unscheduled) backups after a deletion, as (minimum age of the deleted object, limit)
-pairs. Older objects have higher limits, so deleting new objects cannot use up the allowance for old ones.
+"""The daily limits on extra (unscheduled) backups that are triggered by the deletion of an object. Each entry is the
+minimum age of the deleted object and the limit for that age. The limit is higher for older objects, so that frequent
+deletions of new objects cannot prevent a backup when an old object is deleted.
 
 Every extra backup counts towards every limit, regardless of what triggered it. Hosts therefore need to share only the
 times of their extra backups.

@@ -13,8 +13,8 @@ _SHOWN_STARTS = 3
 _HOUR = timedelta(hours=1)
 _RATES = {_HOUR: "hourly", DAY: "daily"}
 _BURST = 10
-"""A pause length in minutes. If a schedule runs every minute and then pauses for longer than this, backstay warns that
-it runs in bursts.
+"""The threshold in minutes for the warning about schedules that run in bursts. The warning is shown if a schedule runs
+every minute and then pauses for longer than this.
 """
 
 
@@ -37,9 +37,9 @@ def kept_backups(policy: Policy, a_day: float) -> int:
     """Estimate the number of backups retained in the steady state, given `a_day` backups per day."""
     count, age = policy.all_within / DAY * a_day, policy.all_within
     for rule in sorted(policy.every_rule, key=lambda rule: rule.every.length):
-        # Start with the rule that keeps backups most frequently. Where rules overlap, that rule determines how many
-        # backups are kept.
-        # A count-based rule skips periods without a backup, so it covers a longer time if backups are infrequent.
+        # Process the most frequent rule first, because it determines how many backups are kept where rules overlap. A
+        # count-based rule such as `7 daily` skips periods without a backup, so it reaches further back if backups are
+        # infrequent.
         period = max(rule.every.length, DAY / a_day)
         reach = rule.number * period if isinstance(rule, Count) else rule.within.length
         count += max(reach - age, timedelta()) / period

@@ -44,8 +44,8 @@ class Interval:
     created: int
     deleted: int
     compacts: bool = False
-    """Whether etcd is compacted within one backup interval. If so, backing up less often does not add more revision
-    history to each backup.
+    """Whether etcd is compacted between two consecutive backups. If so, compaction limits the revision history in each
+    backup, and a longer backup interval does not increase it.
     """
 
     @property
@@ -60,8 +60,8 @@ class Interval:
         changed = self.updated + self.created + self.deleted
         distinct = self.updated * min(times, 1.0) + (self.created + self.deleted) * times
         state = round(self.state * distinct / changed) if changed else self.state
-        # The number of key versions written is proportional to the backup interval. The latest version of each key is
-        # current data, and all other versions count as revision history.
+        # The amount of data written is proportional to the backup interval. Subtract the latest version of each key to
+        # get the size of the revision history.
         history = max(0, round((self.state + self.history) * times) - state)
         if self.compacts:
             history = min(history, self.history)

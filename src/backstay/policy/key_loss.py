@@ -5,4 +5,4 @@ MAX_KEY_LOSS = 0.5
 an alert. Only user-written keys that do not expire are counted.
 """
 PAUSE_SECONDS = 60
-"""The maximum gap between deletions that are treated as part of the same drop in the key count."""
+"""The maximum number of seconds between two deletions for them to count as part of the same mass deletion."""

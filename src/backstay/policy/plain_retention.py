@@ -1,26 +1,28 @@
 """Decides which plain snapshot files may be deleted, as a pure function of the files, the time and the retention
 options.
 
-`backups.plain.cleanup` calls this module for each destination. A file is deleted only if all of the following are true:
+`backups.plain.cleanup` calls this module for each destination. The caller must pass only backup files, and must first
+determine whether each is valid and which cluster it belongs to.
 
-* It is not a backup of another cluster and, if backstay created it, it is known to belong to the cluster that is being
-  cleaned up. Several clusters may share a directory, and one of them may have been lost.
-* It was created by backstay, or `remove_unrecorded` is set to include files from other tools.
-* It is not protected by a hold, such as the one placed on the last backup before a history break.
-* A later backup has been compared with it, or the operator has released it (see `history.proof`).
-* It is older than `keep` and no rule in `policy` retains it. An extra backup is instead kept for seven days and does
-  not count towards the other rules.
-* A newer valid backup is retained. Backups that are dated in the future do not count.
-* It is not one of the `keep_last` newest valid backups.
-* It is not the valid backup with the highest revision. Because revisions only increase, that backup is the newest even
-  if the clock was set back.
+A file is kept if any of the following is true:
 
-A file that the operator has marked for deletion is instead deleted after a one-day grace period, provided that it has
-no hold and a newer valid backup is retained.
+* It belongs to another cluster, or backstay created it and its cluster is unknown. Several clusters may share a
+  directory, and one of them may have been lost.
+* Another tool created it, and `remove_unrecorded` is not set.
+* It is protected by a hold, such as the one placed on the last backup before etcd lost data.
+* It has not yet been compared with a later backup to detect data loss, and the operator has not waived that check (see
+  `history.proof`).
+* It is younger than `keep`, or a rule in `policy` retains it. An extra (unscheduled) backup is instead kept for seven
+  days and does not count towards the other rules.
+* No newer valid backup is retained.
+* It is one of the `keep_last` newest valid backups.
+* It is the valid backup with the highest revision. Because revisions only increase, that backup is the newest even if
+  the clock was set back.
+* It is dated in the future. Such a file does not count as a newer backup or cause other files to be deleted.
+* backstay created it, and no other backstay backup of the same cluster is retained.
 
-A file that is dated in the future is kept and does not cause other files to be deleted. A backup created by backstay is
-deleted only if another backstay backup of the same cluster is retained. The caller must pass only backup files, and
-must first determine whether each is valid and which cluster it belongs to.
+Files that the operator has marked for deletion are handled differently. They are deleted after a one-day grace period,
+provided that they have no hold and a newer valid backup is retained.
 """
 
 from collections.abc import Iterable, Sequence
@@ -68,11 +70,12 @@ class Reason(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Retention:
-    """The retention options for plain backup files. Backups younger than `keep` are kept. The newest `keep_last` valid
-    backups are also kept, however old they are. Neither rule applies to extra backups or to files that are marked for
-    deletion.
+    """The retention options for plain backup files.
 
-    Other tools may create backups with the same naming scheme. These expire only if `remove_unrecorded` is set.
+    Backups younger than `keep` are kept, as are the newest `keep_last` valid backups, however old they are. These two
+    rules do not protect extra (unscheduled) backups or files that are marked for deletion.
+
+    Other tools may create backups with the same naming scheme. Their files expire only if `remove_unrecorded` is set.
     """
 
     keep: timedelta
@@ -161,8 +164,8 @@ def decide(files: Iterable[BackupFile], now: datetime, retention: Retention) -> 
 
 
 def _reason(file: BackupFile, staying: _Staying, now: datetime, retention: Retention) -> Reason:
-    # Keep the files of other clusters, unless they are already marked for deletion. A restore changes the cluster ID,
-    # so this cluster's own marked files can appear to belong to another cluster.
+    # Keep the files of other clusters. Files that are already marked for deletion are an exception: a restore changes
+    # the cluster ID, so files that this cluster marked earlier can appear to belong to another cluster.
     if file.whose is Whose.ANOTHER and file.marked is None:
         return Reason.ANOTHER_CLUSTER
     if file.is_held:

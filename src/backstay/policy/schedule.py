@@ -24,8 +24,8 @@ from enum import Enum
 LATENESS = timedelta(minutes=1)
 """The maximum expected delay between a backup becoming due and the caller starting it."""
 USUAL_ALLOWANCE = timedelta(minutes=10)
-"""The time allowed for a backup, unless recent backups have needed more. If a tenth of the RPO is shorter, that is used
-instead.
+"""The default time to allow for taking a backup. It is capped at a tenth of the RPO. More time is allowed if recent
+backups have needed it.
 """
 RECENT_RUNS = 10
 FIRST_RETRY = timedelta(seconds=30)

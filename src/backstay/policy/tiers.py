@@ -14,7 +14,7 @@ from backstay.policy.retention.policy import DAY, DEFAULT, Count, Policy, Rule
 lazy from backstay.policy.cron_schedule import CronSchedule
 
 EVERY_POINT_WITHIN = timedelta(days=7)
-"""The default age below which all backups are retained. A tier's retention and archive settings can change it."""
+"""The default period for which every backup is retained. A tier's retention and archive settings can change it."""
 SHORTEST_RPO = timedelta(minutes=5)
 """The minimum RPO. A shorter RPO would not leave enough time to start and finish a backup."""
 
@@ -97,7 +97,7 @@ class Tier:
 
     @property
     def archived_for(self) -> Period | None:
-        """The retention period of the change archive, whether it is written by a service or by the timer."""
+        """The retention period of the change archive, whether archiving runs as a service or periodically from the timer."""
         return self.archive or self.changes
 
     @property
@@ -106,9 +106,10 @@ class Tier:
         thinning = self.thinning
         if thinning is None:
             return retention_of(self.every, self.keep, self.archived_for, self.zone)
-        # All backups are kept for an initial period. Shorten that period so that a thinning rule such as `1h:2d` can
-        # take effect. Count-based rules do not guarantee that every recent backup is kept, so use one day if there are
-        # no other rules.
+        # Choose how long every backup is kept before thinning starts. This period is shortened if a rule such as
+        # `1h:2d` would otherwise have no effect. If there are only count-based rules, it is one day, because such rules
+        # do not promise to keep every recent backup. In either case, it is at least as long as the change archive's
+        # retention period.
         youngest = (
             min([EVERY_POINT_WITHIN, *(rule.within.length for rule in thinning.rules)]) if thinning.rules else DAY
         )

@@ -38,8 +38,8 @@ def stamp_of(data_directory: Path) -> DataStamp:
 
 @dataclass(frozen=True, slots=True)
 class DataPosition:
-    """The last entry in a member's WAL and the revision of its database. Unlike a `DataStamp`, these values are stable
-    across reboots.
+    """The last entry in a member's WAL and the revision of its database. Unlike the device and inode numbers in a
+    `DataStamp`, these values are stable across reboots.
     """
 
     term: int = 0
@@ -82,8 +82,8 @@ def _open_newest(data_directory: Path, log_directory: Path | None) -> OpenedStor
 
 
 def has_other_data(data_directory: Path, earlier: DataStamp, *, was_empty: bool) -> bool:
-    """Check whether the member has data that the plan did not account for. This is the case if the database file has
-    been replaced by one that contains writes, or if a previously empty database now contains user keys.
+    """Check whether the member has gained data since the recovery was planned. There are two cases: the database file
+    has been replaced by one that contains writes, or a previously empty database now contains user keys.
 
     A new database without any writes is ignored, because an etcd in a crash loop creates one.
     """

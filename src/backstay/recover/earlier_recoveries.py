@@ -25,7 +25,7 @@ class EarlierRecovery:
     """The names of the hosts that were instructed to join the recovered cluster."""
 
     def has_made(self, state: Fingerprint) -> bool:
-        """Check whether this recovery is the last one that the etcd data described by `state` has been through."""
+        """Check whether this is the most recent recovery in the history of the given etcd data, which `state` summarises."""
         if not self.is_recorded:
             return state.raised_to == self.record.raised_to and not state.recoveries
         return bool(state.recoveries) and state.recoveries[-1].member == self.record.member
@@ -73,8 +73,8 @@ def given_up_directories(host: Host) -> set[Path]:
 def expected_to_join(host: Host, etcd: Installation) -> frozenset[str]:
     """Return the hosts that were expected to join the cluster after the last recovery.
 
-    The recovery took a backup before these hosts could join, so that backup does not list them as members. This must
-    not be taken to mean that they have left the cluster.
+    The recovery took a backup before these hosts could join, so that backup does not list them as members. Callers use
+    this result so that they do not conclude that the hosts have left the cluster.
     """
     kept = [earlier for earlier in earlier_recoveries(host, etcd) if not earlier.is_rolled_back]
     return kept[-1].joining if kept else frozenset()
@@ -91,11 +91,12 @@ def highest_revision(host: Host, etcd: Installation) -> int:
 
 
 def _is_of(etcd: Installation, directory: Path, endpoint: str, host: Host) -> bool:
-    """Check whether a past recovery was a recovery of `etcd`, judging by the data directory and endpoint that it
-    recorded.
+    """Check whether a past recovery was performed on this etcd installation, based on the data directory and endpoint
+    that the recovery recorded.
 
-    A matching data directory is conclusive, but the data may have been moved since the recovery. A matching endpoint is
-    not enough on its own, because one container may have taken over another container's address.
+    A matching data directory is conclusive. The data may have been moved since, so the endpoint is compared as a
+    fallback. It counts only if no other etcd uses the recorded directory, because one container may have taken over
+    another container's address.
     """
     if etcd.data_dir is not None and etcd.data_dir.resolve() == directory:
         return True

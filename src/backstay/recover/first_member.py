@@ -1,10 +1,11 @@
 """Ensures that only one host bootstraps the recovered cluster (see decision 0071).
 
-The hosts elect that host. A host votes by going on standby for another host. It prints its vote, and the operator
-passes the vote on.
+The hosts choose that host by voting. To cast a vote, the operator puts a host on standby with
+`recover --stand-by --for HOST`. The command prints the vote, and the operator passes it to the chosen host with
+`--seen`.
 
-* `bound_to` returns the host that this host has voted for. The vote is binding until the chosen host responds or is
-  declared lost.
+* `bound_to` returns the host that this host has voted for. This host must wait for the chosen host until that host
+  casts a newer vote itself or is declared lost.
 * `missing_votes` returns the hosts whose votes this host still needs before it can bootstrap the cluster.
 
 These pure functions are the only implementation of the rule. Both `recover` and the model in
@@ -22,12 +23,13 @@ NEVER = -1
 
 @dataclass(frozen=True, slots=True)
 class Vote:
-    """A host's choice of the host that will bootstrap the recovered cluster. A host prints its vote when it goes on
-    standby. `founder` is the chosen host, or empty if none was specified.
+    """A host's consent for another host to bootstrap the recovered cluster. It is printed when the host goes on
+    standby.
 
-    `at` is the Unix time of the vote. A host's votes have increasing timestamps even if its clock is set back.
-    `has_founded` is true if the host's data belongs to a cluster that has already been recovered. Such a vote does not
-    count towards recovering the old cluster.
+    * `founder`: the chosen host, or empty if none was specified.
+    * `at`: the Unix time of the vote. A host's votes have increasing timestamps even if its clock is set back.
+    * `has_founded`: true if the voting host already belongs to a recovered cluster. Its vote then does not count
+      towards recovering the old cluster.
     """
 
     host: str
@@ -38,11 +40,11 @@ class Vote:
 
 @dataclass(frozen=True, slots=True)
 class Voter:
-    """This host's part in the vote on which host bootstraps the recovered cluster.
+    """This host's own vote on which host bootstraps the recovered cluster.
 
-    `voted_at` is the time of its last vote. `founder` is the host to which it has committed that vote, or empty if
-    there is none. `is_open` is true if it has also printed an open vote, which does not name a host and can be used by
-    any other host.
+    * `voted_at`: the time of its last vote.
+    * `founder`: the host that it voted for, or empty if there is none.
+    * `is_open`: true if it has gone on standby without specifying a host. Any other host can use such an open vote.
     """
 
     name: str
@@ -52,11 +54,12 @@ class Voter:
 
 
 def counted(voter: Voter, votes: Iterable[Vote], now: int) -> Iterator[Vote]:
-    """Yield the valid votes that this host may count in the election of the host that bootstraps the cluster. When a
-    host casts its own vote, it can no longer count any votes that it received earlier.
+    """Yield the other hosts' votes that count towards letting this host bootstrap the cluster. A vote counts only if it
+    has not expired, is newer than this host's own last vote and does not come from a cluster that has already been
+    recovered.
     """
-    # The clocks may have been set back, but new votes are still dated after the last recovery. Advance `now` so that
-    # they remain valid.
+    # New votes are dated after the last recovery even if the clocks have been set back. Advance `now` to match, so that
+    # these votes are not rejected as being too far in the future.
     now = max(now, voter.voted_at)
     for vote in votes:
         is_valid = abs(now - vote.at) <= VALID_SECONDS
@@ -65,12 +68,12 @@ def counted(voter: Voter, votes: Iterable[Vote], now: int) -> Iterator[Vote]:
 
 
 def bound_to(voter: Voter, votes: Iterable[Vote], gone: Collection[str], now: int) -> str:
-    """Return the host that this host has chosen (voted for) to bootstrap the recovered cluster, if that vote is still
-    binding. Otherwise, return an empty string.
+    """Return the host that this host has agreed to let bootstrap the recovered cluster, or an empty string if no such
+    agreement (vote) is in effect.
 
-    While the vote is binding, this host must not bootstrap a cluster, vote for another host or start its old etcd. The
-    vote stops being binding when the chosen host is declared lost or casts a newer vote itself. A newer vote shows that
-    the chosen host has not bootstrapped a cluster.
+    While the vote is in effect, this host must not bootstrap a cluster, vote for another host or start its old etcd.
+    The vote lapses if the chosen host is declared lost. It also lapses if the chosen host casts a newer vote itself,
+    which shows that it has not bootstrapped a cluster.
     """
     has_answered = any(vote.host == voter.founder for vote in counted(voter, votes, now))
     return "" if has_answered or voter.founder in gone else voter.founder
@@ -79,14 +82,14 @@ def bound_to(voter: Voter, votes: Iterable[Vote], gone: Collection[str], now: in
 def missing_votes(
     voter: Voter, members: Collection[str], votes: Iterable[Vote], gone: Collection[str], now: int
 ) -> tuple[str, ...]:
-    """Check whether this host has enough votes to bootstrap the recovered cluster. Return an empty tuple if it does.
-    Otherwise, return the hosts whose votes are missing; at least one of them must vote for this host first.
+    """Return the hosts whose consent (vote) this host is still missing, or an empty tuple if it may bootstrap the
+    recovered cluster. At least one of the returned hosts must vote for this host first.
 
     `members` lists all members of the old cluster. Normally, a majority of them is sufficient, counting this host.
 
-    A stricter rule applies if this host has cast an open vote, which does not name a host and can be used by any other
-    host. Every other host must then have voted for this host or been declared lost. At most one of them may have cast
-    an open vote instead.
+    A majority is not sufficient if this host has gone on standby without specifying a host, because any other host
+    could use that open vote. Every other host must then have voted for this host or been declared lost, except that one
+    of them may have cast an open vote instead.
     """
     usable = list(counted(voter, votes, now))
     others = [name for name in members if name != voter.name]

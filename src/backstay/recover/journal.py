@@ -48,8 +48,8 @@ from backstay.text.typed_json import from_json, to_json
 
 DIRECTORY = journal_lines.DIRECTORY
 STANDING_BY = "--join URL --founder ID"
-"""The `recover` options, with placeholders, to suggest on a host that is waiting to join the recovered cluster. The
-complete command is in the report printed on the first recovered host.
+"""The `recover` options to suggest on a host that is waiting to join the recovered cluster. URL and ID are
+placeholders; the report on the first recovered host contains the complete command.
 """
 
 _PLANS: Mapping[Task, type[HostPlan]] = {
@@ -78,8 +78,8 @@ class RecoveryJournal(Journal):
 
     @property
     def visible_since(self) -> datetime:
-        """The latest time at which this journal can have become visible to other processes. This can be later than the
-        journal's start time (`began`), because a slow disk may take seconds to write the file.
+        """A time by which other processes could certainly see this journal. It can be later than the journal's start
+        time (`began`), because a slow disk may take seconds to write the file.
         """
         first_step = (datetime.fromisoformat(line["at"]) for line in self._lines[1:2] if line["kind"] == "began")
         return max((self.began, *first_step))
@@ -169,11 +169,12 @@ def newest(directory: Path, disk: Disk, clock: Clock, data_dir: Path | None = No
         if data_dir is not None and journal.plan.data_directory != data_dir.resolve():
             continue
         has_started_again |= journal.state is State.STARTED_AGAIN
-        # Skip earlier standby plans too. If the host was put on standby twice, starting etcd again ended both plans.
+        # Once etcd has been started again, all earlier standby plans have ended. There may be several if the host was
+        # put on standby more than once.
         if has_started_again and journal.task is Task.STAND_BY:
             continue
-        # A recovery that was rolled back before its `stop` step never moved the static pod manifests. If an earlier
-        # plan put the host on standby, that plan may therefore still be in effect.
+        # If a recovery was rolled back before its `stop` step, it did not move the static pod manifests. The host may
+        # therefore still be on standby from an earlier plan, so keep searching.
         if journal.state is State.ROLLED_BACK and journal.task is not Task.STAND_BY and not journal.has_begun("stop"):
             undone = undone or journal
             continue

@@ -34,7 +34,8 @@ def exclusive(host: Host, disk: Disk, *, has_driver: bool = False) -> Iterator[P
     backstay normally throttles its disk writes to protect etcd. Throttling is off while the lock is held, because the
     lock is taken only for a recovery or repair that the operator has confirmed.
 
-    Set `has_driver` if the caller is part of the multi-host command that already holds the `ADMINISTRATOR` lock.
+    A multi-host command holds a separate lock (`ADMINISTRATOR`), which normally blocks this one. Set `has_driver` if
+    the caller is running on behalf of that command.
     """
     directory = host.path(DIRECTORY)
     with translated(directory):

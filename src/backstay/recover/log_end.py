@@ -36,15 +36,15 @@ def last_entry(store: OpenedStore, files: MemberFiles) -> EntryId:
 
 
 def why_incomplete(store: OpenedStore, files: MemberFiles) -> str:
-    """Return the reason why `store`, which was built from `files`, may be missing some of the member's writes, or "" if
-    it is complete.
+    """Check whether the recovered database (`store`) contains all writes from the member's `files`. Return the reason
+    why some may be missing, or "" if the database is complete.
     """
     return why_not_the_end(raft_index_of(store), store.revision, files)
 
 
 def why_not_the_end(applied: int, revision: int, files: MemberFiles) -> str:
-    """Explain why the member may have had Raft entries beyond the recovered data, or return "" if the data is known to
-    reach its last entry. `applied` is the Raft index of the recovered data, and `revision` is its revision.
+    """Check whether the recovered data reaches the member's last Raft entry. Return the reason why it may not, or "" if
+    it does. `applied` and `revision` are the Raft index and the revision of the recovered data.
     """
     if last_write(files) is None:
         return "the member has no WAL"

@@ -54,8 +54,8 @@ def observe_cluster(
 ) -> ClusterState:
     """Return the state of the cluster that `etcd` belongs to.
 
-    `remembered` lists the members recorded in backups, which may be the only way to find the other members after the
-    local disk has been wiped.
+    After the local disk has been wiped, the member list saved with the backups (`remembered`) may be the only way to
+    find the other members.
     """
     files = files_of_member(etcd)
     own = ask_own_member(etcd, files, clock)
@@ -111,11 +111,11 @@ def read_own_member(etcd: Installation, files: MemberFiles) -> MemberState:
 def with_data(
     members: Sequence[MemberState], etcd: Installation, clock: Clock, last_backups: Sequence[LastBackup] = ()
 ) -> ClusterState:
-    """Build the cluster state from `members`, the first of which is the local member. `last_backups` are the latest
-    backups taken by this host.
+    """Build the cluster state from `members`, which starts with the local member. `last_backups` are this host's latest
+    backups.
 
-    Other members may be serving requests as a separate cluster that does not include the local member. In that case,
-    the data of both the local member and that cluster is read so that they can be compared.
+    If other members are running as a separate cluster without the local member, read the data on both sides so that it
+    can be compared.
     """
     own, clusters = members[0], serving_clusters(members)
     apart = [cluster[0] for cluster in clusters if own not in cluster]
@@ -139,10 +139,11 @@ def with_data(
 
 
 def with_hashes(state: ClusterState, etcd: Installation, clock: Clock) -> ClusterState:
-    """Return `state` with a hash for each healthy member, computed at the highest of their revisions.
+    """Add a hash of each healthy member's data to `state`. All members hash the highest revision that any of them has
+    reported.
 
-    `state` is returned unchanged unless there are at least two healthy members, they all belong to the same cluster and
-    the local member is one of them.
+    Hashes are added only if the healthy members form a single cluster that includes the local member and at least one
+    other.
     """
     clusters = serving_clusters(state.members)
     if len(clusters) != 1 or len(serving := clusters[0]) < 2 or not state.members[0].serves:
@@ -187,8 +188,10 @@ def _is_same(entry: Member, member: MemberState) -> bool:
 
 
 def _read_serving(member: MemberState, etcd: Installation, clock: Clock) -> tuple[MemberState, Fingerprint | None]:
-    """Query a healthy member again, and return its current state and a summary of its data (a fingerprint). The earlier
-    response cannot be reused, because healthy members must be read after the unhealthy ones.
+    """Query a healthy member again, and return its current state and a summary of its data (a fingerprint).
+
+    A healthy member may still be receiving writes, so it must be read after the unhealthy members. Its earlier response
+    therefore cannot be reused.
     """
     now = ask_client_port(member, etcd.credentials, clock) if member.url else None
     if now is None or not now.serves or not now.revision:
@@ -216,11 +219,10 @@ def _read_stopped(
 def read_member(
     member: MemberState, files: MemberFiles, *, adopts_log: bool = True
 ) -> tuple[MemberState, Fingerprint | None]:
-    """Read a member's data directory, and return the member's state and a fingerprint (revisions and hashes) of its
-    data.
+    """Read a member's data directory, and return the member's state and a summary of its data (revisions and hashes).
 
-    If the database and WAL cannot be read together, use whichever of them reaches the higher revision on its own. If
-    `adopts_log` is true, WAL entries that are not marked as committed are included.
+    If the directory cannot be read as a whole, read the database and the WAL separately and use the one with the higher
+    revision. Set `adopts_log` to include uncommitted WAL entries.
     """
     member = replace(member, log=read_raft_log(files))
     parts: list[tuple[Fingerprint, DataHash | None]] = []

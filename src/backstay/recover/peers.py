@@ -153,7 +153,8 @@ def client_hash_at(revision: int, client: Client) -> DataHash | None:
     with suppress(errors.RevisionCompacted):
         answer = client.maintenance.hash_kv(Revision(revision))
         return DataHash(revision, answer.compact_revision, answer.hash)
-    # Some etcd releases refuse to hash the compact revision itself, which is the current revision after a restore.
+    # After a restore, the current revision equals the compact revision, and some etcd releases refuse to hash that
+    # revision by number. Request the hash of the latest revision instead.
     answer = client.maintenance.hash_kv()
     return DataHash(revision, answer.compact_revision, answer.hash) if answer.revision == revision else None
 
@@ -179,8 +180,8 @@ def client_url_of(member: Member, etcd: Installation) -> str:
 
 
 def join_url_of(member: MemberState) -> str:
-    """Return the value to pass to --join for a healthy member. If the member accepts only local clients, the URL merely
-    identifies its host.
+    """Return the URL to pass to --join for a healthy member. If the member accepts only local clients, the URL is built
+    from its peer address and serves only to identify the host.
     """
     if member.url or not member.peer_urls:
         return member.url
@@ -188,15 +189,15 @@ def join_url_of(member: MemberState) -> str:
 
 
 def all_hosts_first(members: Iterable[Member | MemberState]) -> str:
-    """Return the opening of an error hint that suggests running `recover --hosts` on the hosts of `members`, or "" if
-    they do not have at least two distinct host addresses.
+    """Suggest running `recover --hosts` on the hosts of `members`. The text is the first part of an error hint. Return
+    "" if there are fewer than two distinct hosts.
     """
     hosts = sorted({host_of(member.peer_urls[0]) for member in members if member.peer_urls})
     return use_all_hosts(",".join(hosts) if len(hosts) > 1 else "")
 
 
 def use_all_hosts(hosts: str) -> str:
-    """Return the opening of an error hint that suggests `recover --hosts` with the given `hosts`, or "" if `hosts` is empty."""
+    """Suggest running `recover --hosts` on `hosts`. The text is the first part of an error hint. Return "" if `hosts` is empty."""
     return (
         advice("`backstay recover --hosts {}` does all of this in one command. If SSH is not available, ", hosts)
         if hosts

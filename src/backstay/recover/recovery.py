@@ -2,8 +2,10 @@
 the state transitions.
 
 Only one plan runs at a time: a lock excludes other processes, and a new plan is rejected while an earlier one is
-unfinished. A host on standby has moved its static pod manifests aside and is waiting for its next plan, which takes
-over responsibility for the moved manifests.
+unfinished.
+
+A host on standby has stopped its control plane by moving the static pod manifests aside. The next plan on that host is
+responsible for moving them back.
 """
 
 import contextlib
@@ -79,8 +81,8 @@ _ONE_SECOND = timedelta(seconds=1)
 
 @dataclass(frozen=True, slots=True)
 class RecoveryTools:
-    """The dependencies and options of a recovery. `after_line` is called with the kind and step of each journal line
-    once it is on disk.
+    """The dependencies and options of a recovery. The `after_line` callback runs after each journal entry has been
+    written to disk, and receives the entry's type and step name.
     """
 
     host: Host
@@ -135,12 +137,13 @@ class Recovery:
 
     @contextlib.contextmanager
     def planning(self, *, ignores_join: bool = False) -> Iterator[None]:
-        """Guard the planning phase against other recoveries. `RecoveryUnfinished` is raised on entry if an earlier
-        recovery is unfinished. It also replaces any planning error if another recovery has started to move files in the
-        meantime.
+        """Prevent planning while another recovery is unfinished.
 
-        Multi-host commands set `ignores_join` so that an unfinished join does not block them. A join cannot be
-        completed once the cluster that it was joining is lost.
+        `RecoveryUnfinished` is raised on entry if there is such a recovery. If planning fails, the check is repeated,
+        because the real cause may be another recovery that has started moving files in the meantime.
+
+        Multi-host commands set `ignores_join` so that an unfinished join does not block them. That join can never
+        finish if the cluster that it was joining has been lost.
         """
         if ignores_join and isinstance(self.stopped(), JoinPlan):
             yield
@@ -162,8 +165,8 @@ class Recovery:
         """
         clock = self._tools.clock
         for _ in poll(clock, timeout=2 * _ONE_SECOND.total_seconds()):
-            # Read the clock before the journals, so that any recovery that starts later is detected as conflicting with
-            # this plan.
+            # Read the clock before the journals. Any recovery that starts afterwards is then detected as conflicting
+            # with this plan.
             now = clock.now()
             newest = journals.newest(self._tools.host.path(journals.DIRECTORY), self._tools.disk, clock)
             if newest is None:
@@ -207,11 +210,11 @@ class Recovery:
         return voter_of(self._tools.host, name, self.data_directory())
 
     def with_vote(self, survivor: Survivor) -> Survivor:
-        """Add this host's vote to its member summary, `survivor`. The vote specifies which host should start the
-        recovered cluster.
+        """Add this host's vote to the summary of its member (`survivor`). The hosts vote to agree on which of them
+        creates the recovered cluster.
 
-        If this host is neither voting for another host nor starting the cluster itself, the summary instead shows that
-        it has given up any votes that other hosts cast for it.
+        If this host is neither voting for another host nor creating the cluster, the summary instead tells the other
+        hosts that it will not use the votes that they cast for it.
         """
         journal = self._newest()
         if journal is not None and journal.state is State.STANDING_BY:
@@ -223,8 +226,8 @@ class Recovery:
         return line_with_answer(survivor, self.voter(survivor.name))
 
     def refuse_founding(self) -> None:
-        """Raise `RecoveryUnfinished` if this host has already started to create the new cluster. It can then no longer
-        agree that another host creates the cluster (`--stand-by --for`).
+        """Reject `--stand-by --for`, which lets another host create the new cluster, if this host has already started
+        to create it. Raises `RecoveryUnfinished`.
         """
         if self.is_founding():
             raise errors.RecoveryUnfinished(
@@ -269,12 +272,11 @@ class Recovery:
         built: Path | None = None,
         saved_pki: SavedControlPlane | None = None,
     ) -> RecoverReport:
-        """Create a new cluster according to `plan`. If the snapshot has already been examined or restored, pass the
-        result as `source` or `built` respectively, so that the work is not repeated.
+        """Create a new cluster according to `plan`. To avoid repeating work, pass an already examined snapshot as
+        `source`, or already restored data as `built`.
 
-        Two things are kept so that --resume needs neither the repository nor a private key. The temporary directory
-        `fetched` becomes the plan's staging directory, and the files in `saved_pki` are stored next to the recovery
-        journal.
+        --resume must work without the repository or a private key. The temporary directory `fetched` is therefore kept
+        as the plan's staging directory, and the files in `saved_pki` are stored next to the recovery journal.
 
         Raises `RecoveryUnfinished`, `RecoveryOvertaken` or the error of a failed step. These errors include the command
         to run next.
@@ -290,9 +292,9 @@ class Recovery:
     def stand_by(self, plan: StandByPlan, answers: Answers = NO_ANSWERS) -> StandByReport:
         """Stop the control plane on this host, even if a recovery is unfinished. Raises the same errors as `begin`.
 
-        Each host votes for the founding member, which is the one that receives the restored data. If this host has
-        already voted for another host, that vote is kept by default. A plan that specifies a different founding member
-        raises `HostBound`, unless the operator's `answers` withdraw the earlier vote.
+        The plan may include a vote for the host that is to restore the data and create the new cluster. If it does not,
+        this host keeps its earlier vote. Changing that vote raises `HostBound`, unless the information from the
+        operator (`answers`) cancels the earlier vote.
         """
         founder = voter_of(self._tools.host, plan.cluster_name, plan.data_directory).founder
         if founder and not plan.founder:
@@ -431,15 +433,15 @@ class Recovery:
                     journal.advance(Event.END_ROLLBACK)
 
     def rollback_loss(self, before: str = "", cluster_name: str = "") -> RollbackLoss:
-        """Return the recovery that a rollback would undo and the writes made since that recovery. Raises
-        `RecoveryAbsent` if there is no such recovery.
+        """Return the recovery that a rollback would undo and the writes that would be lost. Raises `RecoveryAbsent` if
+        there is no such recovery.
 
-        If a host was recovered and later put on standby, a rollback could mean either ending the standby or undoing the
-        recovery. The caller must then pass the recovery's ID as `before`. Omitting the ID raises `RollbackRefused`, and
-        passing a different ID raises `RecoveryAbsent`.
+        On a host that was recovered and later put on standby, a rollback is ambiguous: it could end the standby or undo
+        the recovery. The caller must confirm by passing the recovery's ID as `before`. A missing ID raises
+        `RollbackRefused`, and a wrong ID raises `RecoveryAbsent`.
 
-        If there is no old data to roll back to, this raises the same errors as `refuse_emptying`. That check is skipped
-        if other hosts may still have the old data.
+        The rollback is also refused if there is no old data to restore (see `refuse_emptying`), unless other hosts may
+        still have that data.
         """
         journal, _ = self._rollback_target(before)
         loss = loss_of(journal, self._tools.credentials, self._tools.clock)
@@ -469,11 +471,11 @@ class Recovery:
         )
 
     def recovered(self) -> str:
-        """Return the ID of the finished recovery that made this host a member of its multi-member cluster, or "" if
-        there is none.
+        """Return the ID of the finished recovery in which this host became a member of its multi-member cluster, or ""
+        if there is none.
 
-        This matters when the host is later put on standby, because it can then be restarted with either its current
-        data or the data from before that recovery.
+        If the host is later put on standby, the operator can restart it with either its current data or the data from
+        before that recovery.
         """
         journal = self._newest_recovery()
         if journal is not None and journal.state is State.FINISHED and is_of_several(journal.plan):
@@ -569,11 +571,11 @@ class Recovery:
         return self._run_steps(self._work(earlier))
 
     def _rollback_target(self, before: str) -> tuple[RecoveryJournal, RecoveryJournal | None]:
-        """Return the plan that a rollback would undo, and this host's standby plan if it has one.
+        """Return the journal of the plan that a rollback would undo, and the journal of this host's standby, if any.
 
-        A host on standby keeps its etcd stopped. All hosts of a cluster are put on standby before they roll back, and
-        the rollback also ends the standby. If this host is on standby for any other reason, the rollback only starts it
-        again.
+        A host on standby keeps its etcd stopped. A cluster is rolled back by first putting all of its hosts on standby,
+        so the rollback must undo the earlier recovery as well as end the standby. If the host is on standby for another
+        reason, the rollback only restarts it.
         """
         target = self._newest()
         standby = None
@@ -620,11 +622,8 @@ class Recovery:
         return journal
 
     def _recovery_under(self, standby: RecoveryJournal) -> RecoveryJournal | None:
-        """Return the recovery that --resume and --rollback apply to while this host is on standby, or None if there is
-        none.
-
-        This is the last recovery before the host went on standby. It qualifies only if it is unfinished or involved
-        several hosts.
+        """Return the last recovery before this host went on standby, so that --resume and --rollback can act on it.
+        Return None if there was none, or if it involved only this host and has ended.
         """
         earlier = journals.before(standby, self._tools.disk, self._tools.clock)
         if earlier is not None and (earlier.state in UNFINISHED or is_of_several(earlier.plan)):

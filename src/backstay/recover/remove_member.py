@@ -45,8 +45,8 @@ class LeaveReport:
 def plan_leave(facts: HostFacts, name: str, clock: Clock, expected: Collection[str] = ()) -> LeavePlan:
     """Plan the removal of the member `name` from the cluster.
 
-    `expected` lists the hosts that have not joined since the last recovery. If `name` is one of them, there is no
-    member to remove, so the plan's `member` is empty.
+    `name` may also be a host that has not yet joined since the last recovery (one of `expected`). There is then no
+    member to remove, and the plan's `member` is empty.
 
     Raises `Usage` if the name is unknown, or `LeaveRefused` if the cluster has no quorum or would lose it.
     """

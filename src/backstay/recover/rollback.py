@@ -48,7 +48,7 @@ AS_IT_IS = (
 TO_ITS_END = "finish the recovery with `backstay recover --resume`; this host's old data is kept"
 """The advice shown to a host with an unfinished recovery that cannot be rolled back without the other hosts."""
 JOIN_IT = "run `backstay recover --stand-by` here, then join that cluster using the command from its recovery report"
-"""The advice shown to a host that was about to create the new cluster when another host has already created it."""
+"""The advice shown if this host was about to create the new cluster but another host has already done so."""
 SPAN_WITHOUT_NAME = timedelta(days=1)
 
 
@@ -77,8 +77,8 @@ class RollbackLoss:
     writes: int | None = 0
     seconds: int = 0
     old_data: OldData = OldData.PRESENT
-    """The kind of data that the rollback would restore. This is checked only if the recovery has finished. An
-    interrupted recovery must always be allowed to roll back, because otherwise a new recovery could not start.
+    """Whether the data from before the recovery still exists and contains any keys. This is checked only for a finished
+    recovery. An interrupted recovery blocks any new one, so it must always be possible to roll it back.
     """
 
     @property
@@ -178,8 +178,7 @@ def _old_data(plan: HostPlan) -> OldData:
 def refuse_emptying(losses: Sequence[RollbackLoss], typed: str) -> None:
     """Raise `RollbackRefused` if no member has old data to roll back to.
 
-    If the old data is empty rather than missing, the operator can still roll back by confirming with a member's name.
-    `typed` is the name that the operator entered.
+    If the old data exists but has no keys, the operator can force the rollback by entering a member's name (`typed`).
     """
     found = {loss.old_data for loss in losses}
     is_named = any(loss.member == typed for loss in losses)
@@ -196,8 +195,8 @@ def refuse_emptying(losses: Sequence[RollbackLoss], typed: str) -> None:
 
 
 def greatest_loss(losses: Iterable[RollbackLoss]) -> RollbackLoss:
-    """Return how much a rollback would lose for the whole cluster, which is the largest loss of any member. The losses
-    are not added up, because the first member's count already includes the writes counted by members that joined later.
+    """Return the writes that the whole cluster would lose in a rollback, which is the largest loss of any member.
+    Adding the losses up would count replicated writes more than once.
     """
     return max(losses, key=lambda loss: (loss.needs_name, loss.writes or 0, loss.writes is None))
 
@@ -243,10 +242,8 @@ def refuse_going_back_alone(plan: HostPlan, credentials: Credentials, clock: Clo
 
 
 def ambiguous_rollback(plan: HostPlan, *, has_ended: bool) -> BackstayError:
-    """Return the error for a standby host on which a rollback is ambiguous, because it could also undo an earlier
-    recovery.
-
-    `plan` is that earlier recovery. `has_ended` is true if it finished and made the host a member.
+    """Return the error that asks the operator whether rolling back a host on standby should also undo an earlier
+    recovery (`plan`). `has_ended` is true if that recovery finished.
     """
     now = "restart this host with its current data" if has_ended else "finish that recovery"
     return errors.RollbackRefused(
@@ -308,8 +305,8 @@ def _belongs(plan: HostPlan, listed: set[str]) -> bool:
     if not isinstance(plan, RecoverPlan | JoinPlan):
         return False
     if not plan.old_member:
-        # This host's disk was empty, so it has no old member ID to look for. Any cluster that does not contain the
-        # recovered cluster's first member is treated as the old cluster.
+        # This host had an empty disk before the recovery, so there is no old member ID to look for. Assume that this is
+        # the old cluster unless it contains the member that created the recovered cluster.
         return bool(plan.founder) and plan.founder not in listed
     return plan.old_member in listed
 

@@ -133,9 +133,9 @@ def _copies_in(aside: Path, facts: HostFacts) -> tuple[str, ...]:
 def stop_order_warning(facts: HostFacts, clock: Clock) -> str:
     """Return a warning if the local member is running and may be the last member that has data. Otherwise, return "".
 
-    One host cannot determine whether another member is dead, or has been wiped and keeps restarting. Wiped members
-    could form an empty cluster, so the operator must stop the members in the order defined by `stop_order`. No warning
-    is needed if the local member is serving requests, because a majority of the members then has its data.
+    If it were stopped first, members whose data was wiped could form an empty cluster (see `stop_order`). This host
+    cannot rule that out, because a wiped member that keeps restarting looks the same as a dead one. No warning is
+    needed if the local member is serving requests, because a majority of the members then has its data.
     """
     own, etcd = stored(facts.data_directory), facts.etcd
     if len(own.members) < 3 or own.revision <= FIRST_REVISION or not is_locked(facts.data_directory / "member/snap/db"):
@@ -207,10 +207,10 @@ def refuse_unknown_founder(founder: str, facts: HostFacts, remembered: Iterable[
 
 
 def refuse_unable_to_join(founder: str, facts: HostFacts, host: Host, clock: Clock) -> None:
-    """Refuse to stop a working member that could not rejoin the recovered cluster. Raise `StartPrevented` if the local
-    member is serving requests and would be unable to join `founder`, the recovered cluster's first member.
+    """Raise `StartPrevented` if the local member is serving requests but, once stopped, would be unable to join
+    `founder`, the first member of the recovered cluster.
 
-    A member that is not serving requests is never refused. Its host can then vote for `founder` to bootstrap the
+    A member that is not serving requests may always be stopped. Its host can then agree that `founder` creates the
     cluster, so the recovery does not have to wait until this host is repaired.
     """
     etcd = facts.etcd

@@ -36,8 +36,8 @@ class State(Enum):
     STANDING_BY = auto()
     LEAVING_STANDBY = auto()
     STARTED_AGAIN = auto()
-    """The host has been restarted after being on standby. The recovery that preceded the standby counts as its current
-    recovery again.
+    """The host has left standby and been restarted. The last recovery before the standby is treated as the host's
+    latest recovery again.
     """
 
 

@@ -50,8 +50,8 @@ def voter_of(host: Host, name: str, data_directory: Path | None = None) -> Voter
 
 @dataclass(frozen=True, slots=True)
 class Answers:
-    """The information that can cancel this host's vote on which member creates the new cluster. It consists of the
-    summary lines printed by other hosts (`seen`) and the names of permanently lost hosts (`gone`).
+    """The information that can cancel this host's vote for the host that creates the new cluster: the member summaries
+    that `recover` printed on other hosts (`seen`), and the names of permanently lost hosts (`gone`).
     """
 
     seen: tuple[Survivor, ...] = ()
@@ -62,11 +62,12 @@ NO_ANSWERS = Answers()
 
 
 def refuse_waiting(host: Host, name: str, data_directory: Path, answers: Answers, clock: Clock) -> None:
-    """Raise `HostBound` if this host is still bound by its vote for the host that bootstraps the cluster, so that it
-    may not restart or vote for another host. `name` is this host's member name.
+    """Raise `HostBound` if this host has voted for another host to create the new cluster and that vote is still in
+    effect. Until the vote is cancelled, this host must not restart or change its vote. `name` is this host's member
+    name.
 
-    The summary lines that `recover` printed on other hosts are considered only if this host has etcd data, because the
-    member IDs in those lines must be checked against that data.
+    The member summaries from other hosts can cancel the vote only if this host has etcd data, because their member IDs
+    must be checked against that data.
     """
     known = stored(data_directory)
     votes = votes_of(answers.seen, known) if known.ids else ()
@@ -74,10 +75,10 @@ def refuse_waiting(host: Host, name: str, data_directory: Path, answers: Answers
 
 
 def line_with_answer(survivor: Survivor, voter: Voter) -> Survivor:
-    """Add a timestamp to the summary line that `recover` prints for this host. The timestamp shows when this host gave
-    up the votes with which other hosts had chosen it to bootstrap the cluster.
+    """Record in this host's member summary that it will not use the votes that other hosts cast for it to create the
+    cluster. The summary includes the time at which the host gave up those votes.
 
-    The line is unchanged if this host is voting for another host or has never voted.
+    The summary is unchanged if this host is voting for another host or has never voted.
     """
     if voter.voted_at == NEVER or voter.founder:
         return survivor
@@ -85,13 +86,14 @@ def line_with_answer(survivor: Survivor, voter: Voter) -> Survivor:
 
 
 def votes_of(survivors: Iterable[Survivor], known: PresentStore) -> tuple[Vote, ...]:
-    """Return each host's vote on which host should create the recovered cluster. The votes are read from the summary
-    lines that `recover` printed on the hosts.
+    """Return each host's vote on which host should create the recovered cluster, read from the member summaries that
+    `recover` printed.
 
-    A host that is not voting for another host may name itself, in response to the hosts that voted for it.
+    A host that is not voting for another host may put its own name in the summary, as a reply to the hosts that voted
+    for it.
 
-    `known` is this host's etcd data. If a host listed in that data now has a member ID that the data has never
-    contained, that host already belongs to a newer cluster.
+    The summaries are also checked against this host's etcd data (`known`). If a member of the old cluster now has an ID
+    that this data has never contained, it already belongs to a newer cluster.
     """
     return tuple(
         Vote(
@@ -140,8 +142,8 @@ def seconds_of(identifier: str) -> int:
 
 
 def _after(voter: Voter, lines: Sequence[Mapping[str, Any]]) -> Voter:
-    """Return this host's voting state after applying one recovery journal. The journal's `lines` record either a vote
-    for the host that should bootstrap the cluster, or a recovery on this host.
+    """Update this host's voting state from one recovery journal (`lines`). The journal records either a standby, in
+    which the host may have voted for another host to create the cluster, or a recovery on this host.
     """
     plan = lines[0]["plan"]
     state = state_of(lines)

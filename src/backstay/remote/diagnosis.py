@@ -142,7 +142,9 @@ class ClusterDiagnosis:
 
     @property
     def sheet(self) -> FactSheet:
-        """The combined fact sheet of all hosts. For each member, the observations of its own host take precedence."""
+        """The table of raw observations from all hosts. If several hosts observed the same member, the observations
+        from that member's own host take precedence.
+        """
         links = (cell for row in self.hosts if row.seen is not None for cell in link_cells(row.member, row.seen))
         return FactSheet.of((*links, *(cell for row in self.hosts for cell in row.sheet.cells)))
 
@@ -294,8 +296,7 @@ def conclude(rows: Sequence[HostDiagnosis], hosts_option: Command, unfinished: U
     members = (replace(row.seen, unfinished=unfinished or row.seen.unfinished) for row in rows if row.seen is not None)
     state = ClusterState(members=tuple(members))
     answer = partial(ClusterDiagnosis, severity=Severity.ERROR, hosts=tuple(rows))
-    # Assess the cluster as if the unreachable hosts did not exist. This does not hide them, because they are reported
-    # before any other problem.
+    # Leave the unreachable hosts out of the cluster assessment. They are still reported, ahead of any other problem.
     match verdict := verdicts.if_missing_are_gone(decide(state)):
         case verdicts.Finish(begun):
             option = Command(" --rollback" if unfinished is Unfinished.ROLLBACK else " --resume")
@@ -385,9 +386,9 @@ def with_stalls(
 
 
 def _is_cause(delay: Fault, answer: HostDiagnosis | ClusterDiagnosis, timeouts: Collection[str]) -> bool:
-    """Check whether slowness (`delay`) is the root cause of the problem in the current diagnosis (`answer`).
+    """Check whether the slowness that was measured (`delay`) is the root cause of the diagnosed problem (`answer`).
 
-    Slowness can only explain a timeout. `timeouts` lists the diagnosed causes to treat as timeouts.
+    Slowness can explain a timeout, but not other failures. The problems listed in `timeouts` are treated as timeouts.
     """
     fault = answer.fault or Fault(link=Link.QUORUM, role=Role.CAUSE)
     if answer.cause in timeouts:
@@ -396,9 +397,9 @@ def _is_cause(delay: Fault, answer: HostDiagnosis | ClusterDiagnosis, timeouts: 
 
 
 def _explained_by(diagnosed: DiagnosedCause, diagnosis: ClusterDiagnosis, *, are_all_up: bool) -> set[str]:
-    """Return the causes that the cluster-wide cause `diagnosed` explains. A single host may report one of them,
-    although it has really just seen a timeout. `are_all_up` is true if the problem was observed while all members were
-    running.
+    """Return the per-host diagnoses that may only be symptoms of the cluster-wide cause (`diagnosed`). For example, a
+    host may report a network problem when another member has only stalled. `are_all_up` is true if all members were
+    running at the time.
     """
     explained = {NONE}
     if are_all_up and (diagnosed.cause is Cause.PROCESS or diagnosed.sign is Sign.OPEN_FILES):
@@ -555,8 +556,8 @@ def _fault_in_cluster(row: HostDiagnosis, *, is_member_down: bool) -> Fault:
         return replace(fault, role=Role.RISK)
     if row.cause in _ONLY_SYMPTOMS or row.cause == quorum.unreachable.cause:
         return replace(fault, role=Role.SYMPTOM)
-    # A host that needs data from the other hosts cannot be repaired until they are. Rank its fault no deeper than the
-    # member layer, so that their process and host faults come first.
+    # If this host needs data from the other hosts, they must be repaired first. Report its fault at the member layer at
+    # most, so that their process and host faults take priority.
     return Fault(link=min(fault.link, Link.MEMBER) if row.needs_other_hosts else fault.link, role=Role.CAUSE)
 
 

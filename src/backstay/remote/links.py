@@ -49,11 +49,10 @@ def find_blocked_links(
 def blocked_link(
     host: str, urls: Sequence[str], from_afar: Mapping[str, Attempt], from_itself: Mapping[str, Attempt]
 ) -> BlockedLink | None:
-    """Detect whether connections from another host to the member on `host` are blocked. Return the blocked link, or
-    None.
+    """Return the blocked link if another host cannot connect to the member on `host`, otherwise None.
 
-    Each of `urls` is tried both from the other host (`from_afar`) and from the member's own host (`from_itself`). The
-    link is blocked if the remote attempt always failed at an earlier stage than the local attempt reached.
+    Each URL was tried from the other host (`from_afar`) and from the member's own host (`from_itself`). The link is
+    blocked if, for every URL, the local attempt got further than the remote one.
     """
     tried = [url for url in urls if url in from_afar and url in from_itself]
     if not tried or any(from_afar[url].reach >= from_itself[url].reach for url in tried):

@@ -33,8 +33,8 @@ class RepairRequest:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostRepair:
-    """The repair planned for one host. Once the host has been processed, `state` is the outcome and `proof` is the text
-    that explains it. `state` remains None if nothing was done.
+    """The repair planned for one host. Afterwards, `state` holds the outcome, or None if nothing was done, and `proof`
+    holds a description of that outcome.
     """
 
     host: str

@@ -141,8 +141,8 @@ class Rollout:
             name: {host: plan.repositories[name] for host, plan in found.items() if name in plan.repositories}
             for name in names
         }
-        # Normally, refuse to deploy if a repository has moved away from the location in backstay.toml. Allow it after a
-        # recovery, because backups at an outdated location are better than none.
+        # Refuse to deploy if a repository has moved and backstay.toml still has its old location. Make an exception
+        # after a recovery, because backups in the old location are better than none.
         if not self.is_recovered:
             for name in names:
                 for one in facts[name].values():

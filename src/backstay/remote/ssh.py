@@ -122,8 +122,8 @@ class RemoteHost(Closing):
         """Run `function` on the host and return its result. Remote errors are re-raised with the host's name, and
         `HostUnreachable` is raised if the connection closes.
         """
-        # A host without an encryption key runs an older build that has the same version number. That build only accepts
-        # unencrypted secrets, so do not call it.
+        # If the host did not send a session key, it runs an older build with the same version number. Do not call it,
+        # because that build would need the secrets to be sent unencrypted.
         if not self._host_key:
             raise self._other_version(f"an earlier build of backstay {backstay.__version__}")
         encrypted = self._cipher.encrypt(to_json(arguments), self._host_key)

@@ -24,8 +24,8 @@ type Values = Mapping[str, Any]
 # Trust documents
 
 _TRUST_WITH_ROLES = 2
-"""The `format` value of a format 1 trust document that has the `only_backs_up` field. Although the value is 2, such a
-document differs from a real format 2 document in that it has no `features` field.
+"""In repository format 1, a trust document with the `only_backs_up` field has `format` set to 2. It can be
+distinguished from a real format 2 document because it has no `features` field.
 """
 
 
@@ -64,8 +64,8 @@ _OUTCOMES = (
 
 
 def decode_salt(salt: bytes) -> PublicFacts:
-    """Decode the check results that repository format 1 embeds in a salt. If part of the salt has an invalid checksum,
-    that part is assumed to be ordinary random bytes and is ignored.
+    """Decode the results of a backup's checks, which repository format 1 stores in the manifest's salt. Any part with
+    an invalid checksum is assumed to be random salt bytes and is ignored.
     """
     return PublicFacts(comparison=_decode_comparison(salt), assessment=_decode_assessment(salt))
 
@@ -122,8 +122,8 @@ _RECOVERED = "the cluster was recovered as member "
 
 
 def _break_hold_id(digits: str) -> str:
-    """Build an ID that identifies a retention hold as caused by data loss (a history break). The ID is the first eight
-    characters of `digits`, followed by eight hex digits of a hash derived from them.
+    """Build the ID of a retention hold that is set because of data loss. The ID consists of the first eight characters
+    of `digits` and an eight-digit checksum, by which such holds can be recognised.
     """
     head = digits[:8]
     return head + hashlib.sha256(f"break{head}".encode()).hexdigest()[:8]
@@ -157,8 +157,8 @@ def decode_recovery(reason: str) -> str:
 # Information encoded in the reason text of a release (a note that allows backups to expire)
 
 ACCEPTED = "accepted in all repositories: "
-"""The prefix of the reason in a release note that records an acknowledged data loss. It is followed by an `Acceptance`
-in JSON. The lines in a host's `accepted-losses` file have the same format.
+"""The prefix that marks an acknowledged data loss in the reason text of a record that allows backups to expire. An
+`Acceptance` in JSON follows the prefix. The lines in a host's `accepted-losses` file have the same format.
 """
 _KEYS_BACK = {
     "most_keys_back": "most deleted keys are back after the hold ",

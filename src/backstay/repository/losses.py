@@ -29,7 +29,9 @@ class Losses:
     files: frozenset[str] = frozenset()
     """The names of the lost files, which are data files or files that record a retention hold."""
     slots: Mapping[str, str] = field(default_factory=dict)
-    """The SHA-256 of each replacement key slot, indexed by name. A slot is replaced if it was lost or its key was rotated."""
+    """The SHA-256 of each key slot (an encrypted copy of a data key) that was written again after a loss or a key
+    rotation, indexed by name.
+    """
     archives: frozenset[str] = frozenset()
     """The IDs of the backups that are followed by a gap in the change archive."""
 

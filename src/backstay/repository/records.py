@@ -14,7 +14,9 @@ Element = tuple[bytes, bytes]
 """The key and value of one bbolt bucket element."""
 
 Seek = Callable[[bytes], bytes | None]
-"""A function that returns the first wanted key at or after the given key, or None if there is none."""
+"""A function that lets a reader skip unwanted keys. Given a key, it returns the next key to read, which may be the same
+key, or None if there are no more.
+"""
 
 RecordFields = tuple[bytes, int, int, int, int, int, int, bool]
 """A record without its value: key, create revision, mod revision, version, lease, value size, main revision and tombstone flag."""

@@ -1,8 +1,8 @@
-"""Create and open repositories. An open repository provides its description, its trusted keys and the encryption keys
-that the given identities can decrypt.
+"""Create and open repositories. An open repository gives access to its settings, its list of trusted keys and the
+encryption keys that the user's private keys can decrypt.
 
-Both `create` and `open_repository` verify signatures, and check the root key if the caller provides one. Backups are
-read by `catalogue` and `points.reader`.
+Both `create` and `open_repository` verify signatures, and check the root key if the caller provides one. To read
+backups, use `catalogue` and `points.reader`.
 """
 
 import hashlib
@@ -63,8 +63,8 @@ class Founding:
     other_roots: tuple[str, ...] = ()
     """The public root keys of other repositories that this repository also accepts."""
     has_replaced_root: bool = False
-    """Whether the root key of this installation's other repositories has been replaced, with `root` as the new key. If
-    so, the new repository records the same replacement in its signed list of trusted keys.
+    """Whether `root` is a replacement for an earlier root key of this installation. If so, the new repository records
+    the replacement in its signed list of trusted keys, as the existing repositories do.
     """
 
 
@@ -100,7 +100,7 @@ class Repository:
         repository from which files are missing.
         """
         self.forwarding = ""
-        """The warning from the forwarding note at this location, or an empty string if the repository has not been moved."""
+        """A warning that the repository has been moved to another location, or an empty string if it has not been moved."""
         self.warn: Callable[[str], None] = lambda text: None
         """A callback that reports a non-fatal warning to the user."""
         self.root_documents: dict[str, bytes] = {}
@@ -133,10 +133,11 @@ class Repository:
         return {*self.description.root, *named}.difference(self.roots)
 
     def is_signed_by(self, root: str) -> bool:
-        """Check whether the holder of this root key created the repository or later took it over. `root` is the public
-        key.
+        """Check whether the root key with the public key `root` was used to create the repository or later replaced its
+        root key.
 
-        It is not enough for the repository's description file to list the key, because anyone can write such a file.
+        This requires a signature. It is not enough that the repository's description file lists the key, because anyone
+        could have written that file.
         """
         description = self.root_documents.get(object_names.DESCRIPTION)
         if (
@@ -148,7 +149,9 @@ class Repository:
 
     @property
     def format(self) -> int:
-        """The format version of the newest trust document. New documents always use the latest format regardless of this value."""
+        """The repository's format version, as recorded in its newest list of trusted keys. New metadata is always
+        written in the latest format, regardless of this value.
+        """
         return self.trust.format
 
     def head_of(self, kind: str) -> dict[str, Any]:
@@ -164,9 +167,11 @@ class Repository:
         self._identities += tuple(identities)
 
     def key_of(self, epoch: EpochId, where: str) -> EpochKey | None:
-        """Return the encryption key of an epoch, or None for a plaintext repository.
+        """Return the encryption key for a key epoch (a period of at most a day), or None if the repository is not
+        encrypted.
 
-        Raises `KeyUnavailable` if the key cannot be decrypted; `where` is the object name used in the error message.
+        Raises `KeyUnavailable` if the key cannot be decrypted. `where` is the name of the object being read, for the
+        error message.
         """
         if not self.is_sealed:
             return None
@@ -208,8 +213,8 @@ class Repository:
         return wrap_epoch(key, self.services.recipient(recipient.type, recipient.public), self.id)
 
     def require_trust(self, number: int, where: str) -> None:
-        """Raise `RepositoryRolledBack` if trust document `number` is missing. That document was in effect when the
-        object `where` was written.
+        """Check that the repository still has version `number` of its list of trusted keys, which was current when the
+        object `where` was written. Raises `RepositoryRolledBack` if that version is missing.
         """
         self.check_for_trust_document(number)
         if number > self.trust.number:

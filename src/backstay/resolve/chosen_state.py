@@ -42,12 +42,12 @@ class ChosenState:
     points: tuple[Manifest, ...]
     """The cluster's backups that were considered, oldest first."""
     last_sequence: int
-    """The highest manifest sequence number that was read in the chain of backups to which the restore point belongs."""
+    """The sequence number of the newest manifest that was read from this restore point's chain of backups."""
     unread: tuple[Omission, ...] = ()
     """Problems that may be hiding a newer restore point in this repository. The caller reports them with `report_unread`."""
     elsewhere: tuple[Omission, ...] = ()
-    """Indications that another repository may contain a newer restore point. The caller does not need to report them,
-    because `choose_copy` or `opened_repository` has already done so.
+    """Reasons why another repository may have a newer restore point. They have already been reported by `choose_copy`
+    or `opened_repository`.
     """
 
     @property

@@ -58,8 +58,8 @@ class Reached:
     installation: _Installation = None
     container_urls: tuple[str, ...] = ()
     is_doubtful: bool = False
-    """Whether the user may have meant another etcd. This is the case if discovery found several installations or an
-    etcd configuration that could not be read, or if it fell back to a manually started process.
+    """Whether the selected etcd may not be the one that the user meant. This is true if discovery found several
+    installations, could not read an etcd configuration, or fell back to a manually started process.
     """
 
     def report(self, reporter: Reporter) -> None:
@@ -248,7 +248,9 @@ def _no_etcd(discovery: Discovery, usual_reason: str) -> errors.BackstayError:
 
 
 def _without_etcd(discovery: Discovery) -> tuple[str, str]:
-    """Explain why this Kubernetes host has no etcd and what to do next. Both strings are empty on other hosts."""
+    """Return the reason why this Kubernetes host does not run etcd, and a suggested next step. Both strings are empty
+    if it is not recognised as a Kubernetes host.
+    """
     if discovery.has_dqlite:
         return microk8s.WHY, microk8s.NEXT_STEP
     server = discovery.server

@@ -108,8 +108,8 @@ def _named(configuration: Configuration, cluster: Cluster, repository: str) -> C
 
 
 def _has_repository(entry: RepositoryEntry, silent_mounts: Sequence[Mount]) -> bool:
-    """Check whether `entry` may contain a repository. A plain-file destination never does. Otherwise, local directories
-    are checked, whereas remote storage is assumed to contain one.
+    """Check whether the destination `entry` may contain a repository. Only local directories are inspected, and remote
+    storage is assumed to contain one. A destination for plain snapshot files never does.
     """
     directory = folder_of(entry)
     if entry.form is not Form.REPOSITORY:
@@ -135,8 +135,8 @@ def host_configuration(given: str, environment: Mapping[str, str], host: Host) -
 def config_of_host(given: str, environment: Mapping[str, str], host: Host) -> str:
     """Return the value to use for `--config`.
 
-    If no configuration file is specified or found in the usual way, fall back to the system configuration file under
-    the root directory of `host`, which may differ from `/`.
+    If no configuration file is specified or found in the default locations, fall back to the system-wide file on
+    `host`. That is a different path if the host's root directory is not `/`.
     """
     if given or environment.get(VARIABLE) or configuration_file("", environment, Path()) is not None:
         return given

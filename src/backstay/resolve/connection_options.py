@@ -141,10 +141,11 @@ def _refuse_empty(found: Mapping[str, _Found]) -> None:
 
 
 def _without_effect(given: dict[str, _Found]) -> list[str]:
-    """If both endpoints and a discovery domain are specified, drop one of them and return a warning.
+    """Resolve a conflict between endpoints and a discovery domain by dropping the setting with the lower precedence.
+    Return a warning if one was dropped.
 
-    Flags take precedence over environment variables, and `BACKSTAY_*` over `ETCDCTL_*`. If both have the same
-    precedence, the endpoints are dropped.
+    Flags take precedence over environment variables, and `BACKSTAY_*` over `ETCDCTL_*`. In a tie, the discovery domain
+    is kept.
     """
     endpoints, domain = given.get("endpoints"), given.get("discovery_srv")
     if endpoints is None or domain is None:
@@ -176,9 +177,9 @@ def _user_and_password(given: Mapping[str, _Found]) -> tuple[str | None, str | N
     user, password = given.get("user"), given.get("password")
     if user is None:
         return None, _text(password)
-    # --user is NAME or NAME:PASSWORD. As in etcdctl, a separately specified password makes the whole value the name,
-    # even if it contains a colon. However, NAME:PASSWORD is still split if the separate password comes from a source
-    # with lower precedence, such as an environment variable.
+    # --user is NAME or NAME:PASSWORD. As in etcdctl, the value is not split at the colon if a password is given
+    # separately. The exception is a password with lower precedence, such as one from an environment variable, which
+    # NAME:PASSWORD overrides.
     if password is not None and (password.rank <= user.rank or ":" not in user.text):
         return user.text, password.text
     name, colon, inline = user.text.partition(":")

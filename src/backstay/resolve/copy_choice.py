@@ -107,10 +107,10 @@ class CopyChoice:
 
     @property
     def others(self) -> list[SavedCopy]:
-        """The other repositories that may contain data that the best repository does not have.
+        """The repositories that may contain data that is missing from the selected one.
 
-        A repository whose revision is higher than the best repository's is excluded, because its latest data comes from
-        a revision history that has been abandoned.
+        Repositories with a higher revision than the selected one are excluded. If such a repository was not selected,
+        its latest data must belong to an abandoned revision history.
         """
         highest = self.best.revision or 0
         having = (copy for copy in self.copies[1:] if copy.oldest is not None)
@@ -161,21 +161,23 @@ class CopyChoice:
 
 
 def rank(copies: Sequence[SavedCopy], *, accepts_older: bool = False) -> CopyChoice:
-    """Rank the repositories in `copies`, best first. They must be given in the order of backstay.toml. `accepts_older`
-    allows falling back to an older restore point if the latest backup cannot be decrypted (see `choose_state`).
+    """Rank a cluster's repositories so that the best one to restore from comes first. `copies` must be in the same
+    order as in backstay.toml.
+
+    Set `accepts_older` to allow an older restore point if the latest backup cannot be decrypted (see `choose_state`).
     """
     ranked: list[SavedCopy] = []
     for copy in copies:
         older = (place for place, other in enumerate(ranked) if copy.is_newer_than(other))
         ranked.insert(next(older, len(ranked)), copy)
     first = copies[0]
-    # If no repository is readable, select one that makes the command report why: one whose private key is missing, or
-    # else the first repository.
+    # If no repository is readable, select one anyway so that the command reports its error. Prefer a repository that is
+    # only missing a private key.
     if ranked[0].revision is None:
         best = next((copy for copy in copies if copy.locked_until is not None), first)
     elif not accepts_older and first.revision is None and first.is_locked_beyond(ranked[0]):
-        # The first repository has newer data that needs a private key. Select it anyway, instead of falling back to an
-        # older restore point in another repository.
+        # The first repository has newer data, but the private key for it is missing. Select it anyway so that the
+        # command does not fall back to older data from another repository.
         best = first
     else:
         best = ranked[0]

@@ -42,7 +42,8 @@ def configured_repositories(config: str, environment: Mapping[str, str]) -> list
 def default_repository(repositories: list[Named], cluster: str) -> Named | None:
     """Return the first repository that `cluster` uses.
 
-    If no cluster is selected, return the first repository if all clusters use it, otherwise None.
+    Without a cluster, return the first repository in backstay.toml, provided that all clusters use it. Return None if
+    there is no such repository.
     """
     configuration = repositories[0].configuration
     is_chosen = cluster in configuration.clusters
@@ -105,10 +106,11 @@ def names_id(at: str) -> bool:
 def repository_of(
     backup: str, repositories: list[Named], access: Access, cluster: str = "", *, or_first: bool = False
 ) -> Named:
-    """Return the repository in which to look for `backup`, which can be any `--at` value. Raises `PointNotFound` or
-    `Usage`.
+    """Return the repository in which to look for `backup`, which can be any `--at` value. This is the repository that
+    contains the backup ID, or else the default repository. Set `or_first` to use the first repository if there is no
+    default.
 
-    If `or_first` is set, the first repository is used when there is no default.
+    Raises `PointNotFound` or `Usage`.
     """
     if len(repositories) > 1 and (holder := _holder_of(backup, repositories, access)):
         return holder
@@ -120,7 +122,8 @@ def repository_of(
 def _holder_of(backup: str, repositories: list[Named], access: Access) -> Named | None:
     """Return the repository that contains the backup with the ID `backup`, or None if the text is not a backup ID.
 
-    Text that consists only of digits is treated as an ID only if it is exactly the ID of a lineage (chain of backups).
+    A number is ambiguous because it could also be a revision. It is treated as an ID only if it is the full ID of an
+    existing chain of backups (lineage).
     """
     found = _ID.fullmatch(backup)
     if found is None or not names_id(backup):

@@ -18,8 +18,8 @@ def etcd_for_drills(named: Path | None, environment: Mapping[str, str]) -> EtcdP
 
 
 def unused_images(environment: Mapping[str, str]) -> list[str]:
-    """Return hints for a drill (restore test) that could not find an etcd binary. Each hint names a container image
-    called etcd and explains how to use it.
+    """Return hints for a drill (restore test) that could not find an etcd binary. There is one hint for each etcd
+    container image on this host, explaining how to use the binary in that image.
     """
     return [
         f"the etcd binary in the image {name} was not used, either because the image may come from an untrusted pod "

@@ -1,7 +1,7 @@
-"""Warn when a repository has been moved by `copy --switch`, based on its forwarding note.
+"""Warn that a repository has been moved, if `copy --switch` has left a file in it with the new location.
 
-Many callers open a repository silently or in a worker thread, so warnings go to a single process-wide callback, which
-the CLI sets with `report_to`. The library and the console use `Repository.forwarding` instead.
+Repositories are often opened without a reporter or in a worker thread. The warnings therefore go to a process-wide
+callback, which the CLI sets with `report_to`. The library and the console read `Repository.forwarding` instead.
 """
 
 from collections.abc import Callable

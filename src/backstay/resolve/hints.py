@@ -27,14 +27,14 @@ _STATE_BELOW_HOME = Path(".local") / "state" / "backstay"
 _MOST_ENTRIES = 200
 """The maximum number of entries to check in one directory when searching for a repository."""
 _MOST_FOLDERS = 10
-"""The maximum number of top-level directories to search in a bucket, where each check costs a request. Including
-subdirectories, at most twice this number are checked.
+"""The maximum number of top-level directories in a bucket to check for a repository, because each check costs a
+request. The limit for directories and subdirectories together is twice this number.
 """
 
 
 class TriedKeys(NamedTuple):
-    """The private keys and other credentials that the user supplied to open a repository, and whether each kind
-    produced a decryption key.
+    """The ways of decrypting a repository that the user supplied (key files, a passphrase or key management services),
+    and whether they provided a usable identity.
     """
 
     identity_files: tuple[str, ...]
@@ -50,9 +50,9 @@ class TriedKeys(NamedTuple):
 def explain_location(problem: errors.BackstayError, location: str, *, may_be_new: bool) -> None:
     """Add hints to the error for a location that does not contain a repository.
 
-    An empty mount point looks like a new directory, and a repository created there would fill the system disk. Creating
-    a repository is therefore suggested only if `may_be_new` is set, meaning that the command writes and the location is
-    not in backstay.toml.
+    The location may be an unmounted mount point, where a new repository would fill the system disk. Creating one is
+    therefore suggested only if `may_be_new` is set. Callers set it if the command writes to a location that is not
+    listed in backstay.toml.
     """
     if not isinstance(problem, errors.RepositoryMissing | errors.StorageAbsent):
         return

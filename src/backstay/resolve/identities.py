@@ -22,8 +22,8 @@ lazy from backstay.text.odd_characters import SAVE_AS_UTF_8, undecodable_line
 _VARIABLE = "BACKSTAY_IDENTITY"
 _SECRET = "AGE-SECRET-KEY-"
 _SERVICES = "kms"
-"""The `--identity` value that selects key management services, which can decrypt a repository but not standalone files.
-It matches `key_services.IDENTITY_WORD`.
+"""The `--identity` value that means "use a key management service". This works for repositories but not for standalone
+files. The value must equal `key_services.IDENTITY_WORD`.
 """
 
 
@@ -56,10 +56,10 @@ def unpacking_with(
 
 
 def _log_directory(source: Path, named: Path | None, environment: Mapping[str, str]) -> Path | None:
-    """Return the WAL directory of `source`.
+    """Return the WAL directory of the data directory `source` if the WAL is stored outside it, or None.
 
-    If `named` is given, it is returned unchanged. Otherwise, the result is the `--wal-dir` of the local etcd whose data
-    directory is `source`. It is None if there is no such etcd, the WAL is inside `source`, or `source` is a file.
+    A directory that the user specified (`named`) always takes precedence. Otherwise, if `source` has no WAL of its own,
+    use the `--wal-dir` of the etcd on this host that uses `source`.
     """
     if named is not None or not file_status.is_dir(source) or file_status.exists(source / "member" / "wal"):
         return named

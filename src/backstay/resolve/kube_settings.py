@@ -74,12 +74,13 @@ class KubeSettings:
     ) -> Iterator[tuple[Objects, Objects]]:
         """Open the Kubernetes objects in two sources. Raises the same errors as `open`.
 
-        `--cluster` and `--at` apply only to repositories and directories of snapshots. If neither source is one, they
-        are rejected, except that a numeric `--at` is treated as a revision. If both are, `--cluster` applies to both
-        and `--at` applies to the first. `at_first` and `at_second` take precedence over `--at`.
+        `--cluster` and `--at` apply to the source that contains several backups, that is, a repository or a directory
+        of snapshots. If both sources do, `--cluster` applies to both and `--at` to the first. If neither does, the
+        options are rejected, except for a revision number in `--at`. `at_first` and `at_second` take precedence over
+        `--at`.
 
-        By default, a repository is read at its latest backup when it is `first`, and at its newest restore point when
-        it is `second`.
+        In a repository, the default is the latest backup for `first`, and the newest restore point (including archived
+        changes) for `second`.
         """
         access = self.sources.access
         is_first, is_second = (has_several_backups(location, access) for location in (first, second))

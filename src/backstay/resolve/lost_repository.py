@@ -1,11 +1,10 @@
-"""Handle a configured location that used to contain a repository and is now empty.
+"""Advise the user when a configured location that used to contain a repository is empty.
 
-The network share may just be unmounted, so the advice covers that cause first. Running `init` by mistake is harmless:
-it rejects a location whose configured mount point is not mounted, as well as a location that is not empty.
+The first suggestion is to check whether a network share is unmounted. Running `init` by mistake is harmless, because it
+refuses to run if the configured mount point is not mounted or the location is not empty.
 
-`copy` refuses to refill the location from another of the cluster's repositories, because the copy would have the same
-repository ID as its source. Other hosts would then mistake the two for a single repository that keeps being rolled
-back.
+`copy` refuses to recreate the repository from another of the cluster's repositories, because both would then have the
+same ID. Other hosts would mistake them for a single repository that keeps being rolled back.
 """
 
 from collections.abc import Iterator

@@ -33,10 +33,10 @@ _DATABASE = "member/snap/db"
 
 
 def remember_start(options: ConnectionOptions, environment: Mapping[str, str], configuration: str) -> bool:
-    """Save the command line of the etcd at `options` if it was started manually on this host, and return whether it
-    was.
+    """Check whether the etcd that `options` connects to was started manually on this host, and if so, save its command
+    line.
 
-    `configuration` is the resolved path of the backstay.toml that configures its backups, or an empty string.
+    `configuration` is the resolved path of the backstay.toml used to back up this etcd, or an empty string.
     """
     state = machine.state_directory(environment)
     host = LocalHost(host_root(environment))
@@ -80,13 +80,13 @@ def host_for(
     only_examines: bool = False,
 ) -> LocalHost:
     """Return the host that `doctor` or `recover` should work on. The result is a `ManualHost` if the target is a
-    single-member etcd that was started manually.
+    manually started single-member etcd.
 
-    The target is selected by `data_dir` if that is given, and otherwise by `endpoints` or the endpoints in
-    backstay.toml. If none of these is given, the host must have only one manually started etcd. If `only_examines` is
-    set and the target could also be the etcd installed on the host, the installed etcd is preferred.
+    The target is identified by `data_dir`, by `endpoints` or by the endpoints in backstay.toml, in that order. Without
+    any of these, the host must have only one manually started etcd. If both a manually started etcd and an installed
+    one match, `only_examines` selects the installed one.
 
-    Set `saves` if the operator will be asked to stop etcd, so that its command line is saved first.
+    Set `saves` to save etcd's command line before the operator is asked to stop etcd.
 
     Raises `InstallationUnclear` if several instances match, or if the last backup was taken from a different etcd.
     """
@@ -126,8 +126,8 @@ def host_for(
 class _Found:
     """The etcd instances on a host.
 
-    `known` lists the instances that were started manually. `singles` lists the ones among them that are single-member
-    clusters and that `doctor` and `recover` can operate on.
+    `known` lists all manually started instances. `singles` lists only the single-member clusters among them that
+    `doctor` and `recover` can operate on.
     """
 
     def __init__(self, host: LocalHost, state: Path, known: Sequence[ManualEtcd], discovery: EtcdHost) -> None:
@@ -141,10 +141,10 @@ class _Found:
 
 
 def _with_directory(found: _Found, data_dir: Path) -> list[ManualEtcd]:
-    """Return the manually started etcd instances that match `--data-dir`.
+    """Return the manually started single-member etcd instances whose data directory is `data_dir`.
 
-    If none matches, the option may still refer to some other etcd. That is ruled out if the user is not root and the
-    host has manually started instances but no installed etcd. `InstallationUnclear` is then raised.
+    An empty result is normally not an error, because the directory may belong to an installed etcd. However,
+    `InstallationUnclear` is raised for a non-root user on a host that has only manually started instances.
     """
     fitting = [one for one in found.singles if one.data_directory == data_dir.resolve()]
     if found.known and not fitting and not found.has_installation and os.geteuid() != 0:
@@ -159,8 +159,8 @@ def _with_directory(found: _Found, data_dir: Path) -> list[ManualEtcd]:
 def _last_backed_up(
     found: _Found, file: str, urls: Sequence[str], *, is_named: bool, only_examines: bool
 ) -> LastBackedUp | None:
-    """Return the etcd instance that was last backed up with the configuration `file`, if that record still applies.
-    Raises `InstallationUnclear`.
+    """Return the manually started etcd that was last backed up with the configuration `file`, or None if there is none
+    or the command should not target it. Raises `InstallationUnclear` if the target is ambiguous.
     """
     installed_urls = [url for etcd in found.discovery.found for url in etcd.client_urls]
     last = last_backed_up(found.state, file, urls or installed_urls)
@@ -179,11 +179,11 @@ def _last_backed_up(
 def _at_address(found: _Found, last: LastBackedUp | None, urls: Sequence[str]) -> list[ManualEtcd]:
     """Return the manually started single-member etcd instances that the command may be meant for.
 
-    * If the address of the last backup is known, return the instances that listen on it.
-    * Otherwise, return those that listen on `urls`, or all of them if no URLs are given.
+    They are matched against the address from which the last backup was taken, or else against `urls`. If neither is
+    known, all instances match.
 
-    The second rule is restricted if etcd is also installed on this host. It then applies only when a non-root user
-    gives `urls`.
+    On a host that also has an installed etcd, the installation is the default target. If there is no previous backup,
+    the result is then empty unless a non-root user gives `urls`.
     """
     if last is not None:
         return [one for one in found.singles if _listens_at(one.etcd, last.endpoints, found.host)]
@@ -207,8 +207,8 @@ def _refuse_unknown_cluster(access: Access, cluster: str) -> None:
 def _save_if_running(found: _Found, chosen: ManualEtcd, last: LastBackedUp | None, file: str) -> None:
     """Save the command line of the chosen etcd instance, if it is running.
 
-    If no command line could be saved during the last backup, also record that this instance belongs to the
-    configuration file `file`.
+    A backup normally records which configuration file an instance belongs to when it saves the command line. If the
+    last backup could not do so, also associate the instance with `file` now.
     """
     if not chosen.etcd.process:
         return
@@ -268,9 +268,8 @@ def refuse_member_of_several(host: Host, source: str) -> None:
 def refuse_unknown_start(host: Host, access: Access) -> None:
     """Raise `NoEtcdFound` if backstay.toml specifies a local etcd whose command line and data directory are unknown.
 
-    The check applies only to non-root users, and only if a single cluster is configured and its backups do not include
-    control-plane files. Without the check, `recover` would assume that it is setting up a new control plane and ask for
-    root privileges.
+    Without this check, `recover` would assume that it is setting up a new control plane and ask for root privileges.
+    The check applies only to a non-root user with one configured cluster that does not back up control-plane files.
     """
     if isinstance(host, ManualHost) or os.geteuid() == 0:
         return
@@ -301,8 +300,8 @@ def configured_clusters(access: Access, name: str = "") -> list[Cluster]:
 
 
 def _known(host: Host, state: Path) -> list[ManualEtcd]:
-    """Return the manually started etcd instances: running instances first, then those that were backed up, then those
-    that were only detected.
+    """Return the manually started etcd instances. Running instances come first, followed by the instances saved in the
+    state directory. Of the saved instances, those that have been backed up come first.
     """
     saved = sorted(saved_etcds(state), key=lambda one: not one.configurations)
     return [*(_with_configurations(one, saved) for one in trusted_etcds(host)), *saved]
@@ -314,8 +313,8 @@ def _with_configurations(running: ManualEtcd, saved: Iterable[ManualEtcd], new: 
 
 
 def _of_configuration(fitting: Sequence[ManualEtcd], file: str) -> list[ManualEtcd]:
-    """Return the etcd instances that are not tied to a backstay.toml other than `file`. Raises `InstallationUnclear` if
-    none remain.
+    """Return the etcd instances that belong to the configuration `file` or do not belong to any configuration. Raises
+    `InstallationUnclear` if there are none.
 
     A matching address is not enough to identify an instance, because different instances may use etcd's default port at
     different times.
@@ -333,9 +332,10 @@ def _of_configuration(fitting: Sequence[ManualEtcd], file: str) -> list[ManualEt
 
 
 def _installed(discovery: EtcdHost, host: Host) -> set[Path | None]:
-    """Return the data directory of each etcd installation, using None for a remote installation.
+    """Return the data directories of the etcd installations found on this host. A remote installation is represented by
+    None.
 
-    A settings file on its own is ignored because it does not start etcd.
+    A settings file alone does not count as an installation, because it does not start etcd.
     """
     settings = set(map(host.path, SETTINGS_FILES))
     return {etcd.data_dir and etcd.data_dir.resolve() for etcd in discovery.found if etcd.found_in not in settings}
@@ -374,8 +374,10 @@ def _may_listen_at(hidden: Process, urls: Sequence[str], host: Host) -> bool:
 def _directory_in_use(
     hidden: Sequence[Process], saved: Iterable[ManualEtcd], urls: Sequence[str], host: Host
 ) -> Path | None:
-    """Return the data directory of the etcd at `urls` when its working directory cannot be read. A candidate is
-    accepted only if its database is locked.
+    """Infer the data directory of the etcd at `urls` when the process's working directory cannot be read.
+
+    The candidates are directories saved earlier and absolute `--data-dir` paths. Return the candidate whose database is
+    locked, or None unless there is exactly one.
     """
     earlier = [one.data_directory for one in saved if _listens_at(one.etcd, urls, host)]
     typed = [Path(named).resolve() for one in hidden if (named := one.flag("data-dir") or "").startswith("/")]
@@ -406,11 +408,11 @@ def _is_saved(last: LastBackedUp, known: Iterable[ManualEtcd]) -> bool:
 def _with_last_first(
     fitting: Sequence[ManualEtcd], last: LastBackedUp, installed: set[Path | None]
 ) -> list[ManualEtcd]:
-    """Sort the manually started etcd instances so that the current ones come first. An instance is current if it is
+    """Sort the manually started etcd instances so that outdated ones come last. An instance is up to date if it is
     running, was the last one to be backed up, or has been seen since that backup.
 
-    Raises `InstallationUnclear` if no instance is current, unless there are no instances and no local etcd
-    installation.
+    Raises `InstallationUnclear` if the only candidates are outdated instances or locally installed ones, because the
+    last backup was then taken from a different etcd.
     """
 
     def is_current(one: ManualEtcd) -> bool:
@@ -467,8 +469,8 @@ def _has_installation(discovery: EtcdHost, host: Host) -> bool:
 
 
 def _only_one(fitting: Sequence[ManualEtcd], file: str) -> ManualEtcd:
-    """Return the first of the matching etcd instances (`fitting`). Any others must be earlier runs of the same etcd; if
-    they are not, the choice is ambiguous and `InstallationUnclear` is raised.
+    """Return the first etcd instance in the list, after checking that all other entries describe the same etcd. Raises
+    `InstallationUnclear` if they do not.
     """
     chosen = fitting[0]
     others = [one for one in fitting if not _is_same(one, chosen, file)]
@@ -485,8 +487,8 @@ def _only_one(fitting: Sequence[ManualEtcd], file: str) -> ManualEtcd:
 def _is_same(one: ManualEtcd, other: ManualEtcd, file: str) -> bool:
     """Check whether two entries describe the same etcd instance.
 
-    They do if they have the same data directory. Otherwise, they must share a client address, and `file` must be the
-    only backstay.toml recorded for either of them.
+    Entries with the same data directory always do. Entries with different data directories do if they share a client
+    address and their only recorded configuration is `file`.
     """
     if one.data_directory == other.data_directory:
         return True

@@ -12,7 +12,9 @@ from backstay.runtime import machine
 
 
 def other_terminal(access: Access) -> Shell:
-    """Return the shell settings with which a suggested command finds the same configuration and state directory as `access`."""
+    """Describe how to run a suggested command from another shell so that it uses the same configuration and state
+    directory as this process.
+    """
     shell = current_shell()
     needs_sudo = os.geteuid() == 0 and shutil.which("sudo", path=access.environment.get("PATH", ""))
     return shell._replace(
@@ -23,8 +25,8 @@ def other_terminal(access: Access) -> Shell:
 
 
 def _state_directory(access: Access) -> str:
-    """Return the state directory to pass explicitly, or an empty string if a command with the same configuration finds
-    it by default.
+    """Return the state directory that a suggested command must specify, or an empty string if the command would use the
+    right one by default.
     """
     if not access.is_state_given:
         return ""

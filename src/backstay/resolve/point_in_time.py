@@ -80,8 +80,8 @@ def opened_objects(
 
 
 def names_revision(at: str) -> bool:
-    """Check whether the `--at` value has the form BACKUP@REVISION or live@REVISION. That revision may exist only in the
-    running etcd's history.
+    """Check whether the `--at` value has the form BACKUP@REVISION or live@REVISION. Such a value can refer to a
+    revision that has not been backed up and exists only in the running etcd's history.
     """
     return _REVISION_OF_BACKUP.fullmatch(at) is not None or live_revision(at) is not None
 
@@ -116,7 +116,9 @@ def is_same_revision(one: str, other: str) -> bool:
 def _after_backup(
     sources: Sources, source: str, at: str, settings: Settings, keys: Sequence[Path], opened: ExitStack
 ) -> Objects | None:
-    """Open a revision that is missing from the change archive, using a later backup or the running etcd's history."""
+    """Open the Kubernetes objects at a revision that the change archive does not contain, by reading the revision
+    history of a later backup or of the running etcd. Return None if the revision cannot be found.
+    """
     if (name := _REVISION_OF_BACKUP.fullmatch(at)) is None or settings.at:
         return None
     revision = Revision(int(name["revision"]))

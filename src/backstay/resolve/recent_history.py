@@ -42,8 +42,8 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HistoryPart:
-    """A part of etcd's revision history. It starts at revision `first` and ends at the revision of `objects`, which was
-    current at `time`. `source` is `live` for the running etcd, or the path of a snapshot.
+    """A range of etcd's revision history, from revision `first` to the revision at which `objects` was opened. `time`
+    is when etcd was at that last revision. `source` is `live` for the running etcd, or the path of a snapshot.
     """
 
     source: str

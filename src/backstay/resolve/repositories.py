@@ -165,13 +165,16 @@ class Access:
         return None
 
     def credentials(self, location: str | Location) -> Mapping[str, str]:
-        """Return the environment variables with which to access a storage location. These are the current environment
-        plus the variables saved for the clusters that use the location, or the same bucket or server.
+        """Return the environment variables for accessing a storage location.
 
-        * A cluster's maintenance variables are added only if an identity or a passphrase was given.
-        * If there is no such cluster, the saved variables are added only during a recovery, when backstay.toml may be
-          missing. All of them are then added.
-        * Per-repository variables, such as `AWS_ACCESS_KEY_ID_FOR_FAR`, override the general variables.
+        The current environment is supplemented with the saved variables of the clusters that use this location, or the
+        same bucket or server. Their maintenance credentials are included only if the user gave a private key or a
+        passphrase.
+
+        If no cluster uses the location, saved variables are normally not added. During a recovery, all of them are
+        added, because backstay.toml may be missing.
+
+        Per-repository variables, such as `AWS_ACCESS_KEY_ID_FOR_FAR`, override the general ones.
         """
         variables = self._with_saved(location)
         if not any(OWN_VARIABLE in name for name in variables):
@@ -217,8 +220,8 @@ class Access:
 
     @property
     def personal_state(self) -> str:
-        """The path of the user's state directory, or an empty string if it is the same as root's. The systemd units use
-        root's state directory.
+        """The path of the user's own state directory, or an empty string if the user shares root's state directory with
+        the systemd units.
         """
         return "" if self.state_directory == machine.system_state() else os.path.abspath(self.state_directory)
 
@@ -366,24 +369,25 @@ def opened_repository(
     for_changes_of: str = "",
     reports_forwarding: bool = True,
 ) -> Iterator[Repository]:
-    """Open the repository at `location` with the specified identities, or else with this host's own keys and the
-    configured identities.
+    """Open the repository at `location`. It is decrypted with the private keys that the user specified, or else with
+    this host's own keys and the configured ones.
 
     Raises `RepositoryRolledBack` if this host has seen a newer state of the repository, or a different repository at
     this location.
 
-    * `read_only` is for read-only commands and dry runs. `may_pin` still allows them to pin a backup.
+    * `read_only` is for read-only commands and dry runs. With `may_pin`, they can still protect a backup from pruning
+      while they read it.
     * `cache` is a directory for encrypted blocks of a remote repository. It also enables the cache of recent changes in
       the state directory. Commands that verify or write must not use a cache.
     * `accepts_remains` allows a recovery kit, passed as an identity, to open a repository whose older files have been
       deleted (`backups.repair.recovery_kit`).
-    * `reads_only_new` reads a remote repository's documents from the state directory unless a listing shows that they
-      have changed.
-    * `for_changes_of` specifies the cluster whose timer only adds an archive batch every two minutes. To keep the
-      number of requests small and constant, unchanged trust documents are read from the state directory and only this
-      cluster's last manifest is looked up.
+    * `reads_only_new` uses the cached metadata of a remote repository, unless a listing shows that it has changed.
+    * `for_changes_of` is the cluster name for a timer run that only archives changes. These runs occur every two
+      minutes, so their number of requests must stay small and constant. They use the cached lists of trusted keys if
+      those are unchanged, and look up only this cluster's last manifest.
     * `name` is the repository's configured name, if any, for use in suggested commands.
-    * `reports_forwarding` can be set to False if the caller reports the forwarding note later.
+    * `reports_forwarding` enables the warning that the repository has been moved. Set it to False if the caller reports
+      this later.
     """
     with _known_as(name, location, access), opened_store(location, access, retry_policy) as writable:
         store = ReadOnlyStore(writable) if read_only else writable
@@ -472,8 +476,8 @@ def explain_loss(problem: errors.BackstayError, location: str, store: BlobStore,
 
 
 def remembered_repository(location: str, store: BlobStore, access: Access) -> Repository | None:
-    """Open the configured repository in `store` from this host's cached documents. Return None if this host has not
-    written backups there.
+    """Open the repository that `store` is configured to contain, using this host's cached copy of its metadata. Return
+    None if this host has not written backups there.
     """
     configuration, name = access.find_configuration(), access.storage_name(location)
     if configuration is None or not name:
@@ -540,8 +544,8 @@ def explain_key(problem: errors.BackstayError, access: Access, *, has_read: bool
 
 
 def asked_identities(access: Access, repository: Repository) -> tuple[SlotIdentity, ...]:
-    """Return the identities that depend on the trust document: keys derived from a passphrase, and recipients in key
-    management services.
+    """Return the decryption keys that are derived from a passphrase or held by a key management service. They are
+    available only after the repository has been opened, because its list of recipients defines them.
     """
     recipients = repository.trust.recipients
     found: list[SlotIdentity] = []
@@ -566,11 +570,12 @@ def _spellings(passphrase: str) -> tuple[str, ...]:
 
 
 def _require_known_to_kit(access: Access, repository: Repository) -> None:
-    """Detect that a repository's list of trusted keys was rolled back. If a replacement recovery kit was given, one of
-    the given kits must have signed the repository. Otherwise, raise `RepositoryRolledBack`.
+    """Raise `RepositoryRolledBack` if the user supplied a replacement recovery kit but none of the supplied kits has
+    signed the repository.
 
-    An attacker who has the old kit can restore the old list and authorise a host. That host can then forge backups that
-    the new kit can decrypt. A new machine has no saved state to compare with, so only the kit can reveal the attack.
+    This detects a rollback of the repository's list of trusted keys. An attacker who has the old kit can restore the
+    old list, authorise a host and forge backups that the new kit can decrypt. A new machine has no saved state to
+    compare with, so only the kit can reveal the attack.
     """
     kits = access.kits()
     if any(kit.is_replacement for kit in kits) and not any(repository.is_signed_by(kit.root.public) for kit in kits):
@@ -598,8 +603,8 @@ def full_location(location: str, access: Access) -> str:
 
 
 def state_of(access: Access, repository: Repository, key: SigningKey | None = None) -> WriterState:
-    """Return this host's saved state for the repository at its location. `key` is used for signing if the state has no
-    signing key.
+    """Return this host's saved state for an open repository. `key` is the signing key to use if the saved state does
+    not include one.
     """
     return state_at(access, repository.id, repository.store.location, key)
 

@@ -20,7 +20,8 @@ lazy from backstay.config.problems import nearest
 lazy from backstay.config.search_path import candidates, find
 lazy from backstay.resolve.connection_options import ConnectionSettings
 
-# Use a type alias because a dataclass resolves lazy imports in its annotations, but not through an alias.
+# A dataclass would trigger the lazy import if this type appeared directly in its annotations. The type alias prevents
+# that.
 type _Entry = RepositoryEntry
 
 

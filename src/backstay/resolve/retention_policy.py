@@ -24,8 +24,8 @@ lazy from backstay.backups.retention.other_copies import held_elsewhere
 class ConfiguredPolicy:
     """A retention policy, the cluster to which it applies and where it was configured.
 
-    `RepositoryEntry.requires_copy` allows a backup to be deleted only if it also exists in another repository. `others`
-    contains the locations of the repositories to check for such a copy.
+    With the `requires_copy` setting, a backup is normally deleted only if it has been replicated to another repository.
+    `others` lists the locations of those other repositories.
     """
 
     policy: Policy
@@ -35,8 +35,8 @@ class ConfiguredPolicy:
 
 
 def with_entry_of(location: str, access: Access, form: Form = Form.REPOSITORY) -> Access:
-    """Look up `location` in backstay.toml and return the `access` settings with the matching entry added. This ensures
-    that the same policy applies whether the user specifies a repository by name or by location.
+    """Return `access` with the backstay.toml entry for `location` added, if there is one. This ensures that the same
+    policy applies whether the user specifies a repository by name or by location.
     """
     if access.named is not None:
         return access
@@ -101,10 +101,11 @@ def _clusters(access: Access, cluster: str) -> tuple[Cluster, ...]:
 def copied_points(
     repository: Repository, configured: ConfiguredPolicy, access: Access, reporter: Reporter
 ) -> Collection[str] | None:
-    """Return the IDs of the backups that `requires_copy` does not protect from deletion. A backup qualifies if another
-    repository has a copy of it, or if it is older than the tier's `keep` period.
+    """Return the IDs of the backups that may be deleted under the `requires_copy` setting, or None if the configuration
+    does not require a copy in another repository.
 
-    Return None if the configuration does not require a copy in another repository.
+    These are the backups that have been replicated, backups that precede the newest backup by more than the tier's
+    `keep` period, and extra (unscheduled) backups.
     """
     if not configured.others:
         return None

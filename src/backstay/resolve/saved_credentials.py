@@ -43,12 +43,12 @@ def merge_variables(given: Mapping[str, str], saved: Mapping[str, str]) -> dict[
 
 
 def without_saved_own(given: Mapping[str, str], saved: Mapping[str, str]) -> dict[str, str]:
-    """Return the environment variables in `given`, without the credentials and settings that have been saved for one
-    specific repository.
+    """Return the shell's environment variables (`given`) without those that have already been saved for one specific
+    repository.
 
-    After `config add`, the shell still contains that repository's variables. They would override the general
-    credentials that were saved for the other repositories, making those repositories inaccessible. The variables are
-    therefore removed, but only if such general credentials exist.
+    After `config add`, the shell still contains the new repository's credentials. They would override the shared
+    credentials saved for the other repositories and make those repositories inaccessible. If no shared credentials are
+    saved, there is no conflict and nothing is removed.
     """
     given = dict(given)
     for repository in {name.partition(OWN_VARIABLE)[2] for name in saved}:
@@ -97,8 +97,8 @@ def with_saved_variables(
     """Return `environment`, supplemented with the variables in the given environment files. Earlier files take
     precedence.
 
-    Set `is_configured` to False for storage that is not in backstay.toml. The shell's credentials are then used even if
-    they have been saved for another repository.
+    Credentials in the shell are normally ignored if they have been saved for one specific repository. To use them
+    anyway for storage that is not listed in backstay.toml, set `is_configured` to False.
     """
     merge = merge_variables if is_configured else _merged
     for file in files:

@@ -24,8 +24,8 @@ _ANSWER_SECONDS = 10.0
 
 
 def naming_last_states(findings: Sequence[Finding], cluster: Cluster, access: Access) -> tuple[Finding, ...]:
-    """Return `findings`, extending each finding about a mass deletion with the last restore point before that deletion.
-    The restore point can be added only if this host has recorded the deletion.
+    """Return `findings`, adding the last restore point before the deletion to each finding about a mass deletion. This
+    is possible only for deletions that this host has recorded.
     """
     if not any(event.backup.is_deletion for event in find_events(findings)):
         return tuple(findings)
@@ -34,11 +34,11 @@ def naming_last_states(findings: Sequence[Finding], cluster: Cluster, access: Ac
 
 
 def still_saved(deletions: Sequence[Deletion], cluster: Cluster, access: Access) -> list[Deletion]:
-    """Return `deletions` without their references to restore points that no longer exist. If a destination is
-    unreachable, its restore points may still exist, so the references to them are kept.
+    """Return `deletions` with their references to lost restore points removed. References to an unreachable destination
+    are kept, because its restore points may still exist.
 
-    Restore points are checked only for mass deletions and deletions of backed-up data, and only if the data has not
-    been restored.
+    Only deletions that have not been undone are checked, and only if they were mass deletions or affected backed-up
+    data.
     """
     shown = (one for one in deletions if (one.was_backed_up or one.massive_at) and not one.is_back)
     states = {state for deletion in shown for state in deletion.saved_states}

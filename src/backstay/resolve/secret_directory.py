@@ -9,7 +9,10 @@ lazy from backstay.durable.atomic_write import make_directories
 
 
 def secret_directory(configuration_file: Path, state: Path) -> Path:
-    """Return the configuration file's directory, or a directory under `state` if the file is in a git working tree."""
+    """Return the directory in which to store private keys and secret files. This is normally the configuration file's
+    directory. If that is in a git working tree, a directory under `state` is used so that the secrets are not
+    committed.
+    """
     real = configuration_file.resolve()  # /etc/backstay/backstay.toml may be a symbolic link.
     if working_tree_of(real.parent) is None:
         return real.parent
@@ -26,8 +29,8 @@ def secret_directories(configuration_file: Path, state: Path) -> list[Path]:
 
 
 def prepare_secret_directory(directory: Path, state: Path) -> None:
-    """Create `directory` if it is under `state`. Other missing directories are not created because they may indicate a
-    typo or an unmounted disk.
+    """Create the directory for private keys and secret files if it is inside the state directory. A missing directory
+    elsewhere is not created, because it may indicate a typo or an unmounted disk.
     """
     secrets = StateDirectory(state.absolute()).secrets
     if directory.is_relative_to(secrets):

@@ -50,7 +50,8 @@ lazy from backstay.sources import Source
 lazy from backstay.sources.open import LIVE, is_repository_text, open_direct
 lazy from backstay.sources.repository.open import open_state
 
-# Use a type alias because a dataclass resolves lazy imports in its annotations, but not through an alias.
+# A dataclass would trigger the lazy import if this type appeared directly in its annotations. The type alias prevents
+# that.
 type _Choice = CopyChoice | None
 
 NO_CACHE = "none"
@@ -68,8 +69,8 @@ class Sources:
     adopt_log: bool = False
     source_wal_dir: Path | None = None
     in_part: bool = False
-    """Whether to skip unreadable data instead of raising an error. This covers keys that the etcd user is not permitted
-    to read and corrupt parts of a repository's backup list.
+    """Whether to skip unreadable data instead of raising an error. This applies to keys that the etcd user is not
+    permitted to read, and to corrupt entries in a repository's list of backups.
     """
     complete: Callable[[ConnectionSettings], ConnectionSettings] = password_required
     """A callback that prompts for a missing password if a terminal is available."""
@@ -87,8 +88,8 @@ class Sources:
     """A callback that is invoked if the opened restore point may be missing newer changes. The CLI then exits with status 3."""
 
     def of_all_copies(self, at: str, reporter: Reporter, *, accepts_older: bool = True) -> Sources:
-        """Return these options with `copies` set to the result of `choose_copy` for `at`. Raises the same errors as
-        `repository_of`.
+        """Return a copy of these options in which the cluster's repositories are ranked by their restore point for `at`
+        (see `choose_copy`). Raises the same errors as `repository_of`.
         """
         access = self.access
         default = repository_of(at, configured_repositories(access.config, access.environment), access, self.cluster)
@@ -97,8 +98,8 @@ class Sources:
         return replace(self, copies=copies, cluster=copies.best.cluster)
 
     def in_best_copy(self, source: str) -> str:
-        """Rewrite a source argument so that it refers to the best repository in `copies`. The argument must be the
-        default repository or `latest`.
+        """Rewrite a source argument so that it refers to the highest-ranked repository instead of the default one.
+        `source` must be the default repository or `latest`.
         """
         if self.copies is None or self.copies.best.name == self.copies.default:
             return source

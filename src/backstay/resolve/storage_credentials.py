@@ -32,11 +32,10 @@ def reaches(location: str, access: Access) -> bool:
 
 
 def access_to_side(access: Access, side: str, location: str, other: str) -> Access:
-    """Return the `Access` for one side of a copy operation, either the source or the target. The two sides may need
-    different credentials.
+    """Return the access settings for either the source or the target of a copy, which may need different credentials.
 
-    If this side is listed in backstay.toml and the other is not, the credentials in the shell are assumed to be meant
-    for the other side. This side then uses its saved credentials, provided that they work.
+    If only one of the two is listed in backstay.toml, the credentials in the shell are assumed to be for the unlisted
+    one. The listed repository then uses its saved credentials, provided that they work.
     """
     suffixes = (own_variable("", SOURCE), own_variable("", TARGET))
     has_own = bool(own_variables(access.environment, side))
@@ -55,11 +54,12 @@ def access_to_side(access: Access, side: str, location: str, other: str) -> Acce
 
 
 def with_own_credentials(access: Access, name: str, location: str, saved: Mapping[str, str]) -> Access:
-    """Return the access settings, including credentials, for the new repository `name`.
+    """Return the access settings for the new repository `name`, which the configuration in `access` must define at
+    `location`.
 
-    `saved` contains the credentials that are already stored for this host. If they cannot access the new repository,
-    the credentials from the shell are used instead. Those are converted to per-repository variables so that they do not
-    affect other repositories. The configuration in `access` must define `name` at `location`.
+    The credentials already stored on this host (`saved`) are tried first. If they cannot access the repository, the
+    shell's credentials are used. These are converted to per-repository variables so that they do not affect other
+    repositories.
     """
     scheme = parse_location(location).scheme
     given = general_variables(scheme, access.environment)
@@ -87,8 +87,8 @@ def without_storage_variables(variables: Mapping[str, str]) -> dict[str, str]:
 
 
 def general_variables(scheme: str, variables: Mapping[str, str]) -> dict[str, str]:
-    """Return the credentials and settings for this type of storage that are not specific to one repository. The
-    variables in `_NEVER_HIDDEN` are omitted.
+    """Return the environment variables that apply to all storage of this type rather than to one repository, except for
+    those listed in `_NEVER_HIDDEN`.
     """
     found = storage_variables(scheme, variables)
     return {name: text for name, text in found.items() if OWN_VARIABLE not in name and name not in _NEVER_HIDDEN}

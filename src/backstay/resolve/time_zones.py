@@ -13,10 +13,10 @@ Retype = Callable[[str], str]
 
 
 def require_zone(text: str, now: datetime, retype: Retype) -> None:
-    """Raise `Usage` if a time of day has no time zone and this host does not use UTC, or if it refers to a time later
-    today.
+    """Raise `Usage` if a time of day is ambiguous or in the future. It is ambiguous if it has no time zone and this
+    host does not use UTC.
 
-    Other values, including tags and invalid times, are accepted because the caller handles them.
+    All other values, including tags and invalid times, are left for the caller to handle.
     """
     if lacks_zone(text) and (offset := _local_offset(text, now)) is not None:
         plain = text.strip()

@@ -32,8 +32,8 @@ _LARGEST_BYTES = 1 << 20
 
 
 class ConfigurationFile(NamedTuple):
-    """A KubeletConfiguration file in YAML or JSON. If a setting is a mapping, a drop-in file adds to its earlier value,
-    whereas other files replace it.
+    """A KubeletConfiguration file in YAML or JSON. For a setting whose value is a mapping, a drop-in file is merged
+    with the value from earlier files, whereas any other file replaces that value.
     """
 
     content: bytes

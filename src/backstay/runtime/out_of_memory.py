@@ -13,8 +13,8 @@ _GROUP = Path("/sys/fs/cgroup/memory.max")
 
 
 def is_out_of_memory(failure: BaseException) -> bool:
-    """Check whether `failure` was caused by running out of memory. This includes an `OSError` that names the file that
-    was being mapped or written at the time.
+    """Check whether `failure` was caused by running out of memory. This includes an `OSError` with ENOMEM, even if it
+    refers to a file that was being mapped or written.
     """
     # Starting a thread can fail because each thread needs address space for its stack.
     if isinstance(failure, RuntimeError):

@@ -6,8 +6,10 @@ from typing import Any
 
 
 class Shutdown:
-    """A shutdown coordinator that calls `end(wait_for)` once to close the server. `await wait_for(idle)` returns when
-    `idle` completes or the grace period expires.
+    """A coordinator that shuts the server down once, however often shutdown is requested.
+
+    The `end` callback closes the server. It receives a function that awaits a coroutine until the coroutine completes
+    or the grace period expires.
     """
 
     def __init__(self, end: Callable[[WaitFor], Coroutine[Any, Any, None]]) -> None:

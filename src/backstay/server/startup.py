@@ -185,10 +185,11 @@ def open_view(
     findings: Sequence[Finding] = (),
     closes: Callable[[], None] | None = None,
 ) -> OpenedServer:
-    """Open a server that serves a backup read-only. `read` returns the loaded data and the path of its file.
+    """Open a server that serves a backup read-only. It takes these callbacks:
 
-    `contents` builds the file for clients that request a snapshot. `require_unchanged` raises `SourceChanged` if
-    another process has modified the file, which stops the server.
+    * `read` returns the loaded data and the path of its file.
+    * `contents` builds the file for clients that request a snapshot.
+    * `require_unchanged` raises `SourceChanged` if another process has modified the file, which stops the server.
 
     May raise `ListeningFailed`, `ServerCertificateUnusable` or any error raised by `read`.
     """
@@ -227,8 +228,8 @@ def _running_options(settings: ServerSettings, addresses: Addresses) -> RunningO
 
 
 def _advertised(settings: ServerSettings, addresses: Addresses) -> tuple[str, ...]:
-    """Return the client URLs to advertise. If exactly one listen URL has port 0, an advertised port 0 is replaced with
-    the port that the operating system chose for it.
+    """Return the client URLs to advertise, replacing port 0 with the port that the operating system chose. The port is
+    replaced only if it is unambiguous, that is, if exactly one listen URL has port 0.
     """
     chosen = {
         url.text: listener.port

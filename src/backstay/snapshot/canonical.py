@@ -36,8 +36,8 @@ BucketElement = tuple[bytes, bytes, bytes]
 
 _DIGEST_BYTES = 8 << 20
 _FEW_PIECES = 16
-"""The maximum number of chunks to hash one by one. In a longer list, each chunk is only a single page, so the chunks
-are concatenated before hashing.
+"""The maximum number of chunks in a batch that are hashed individually. A batch with more chunks consists of single
+pages, which are faster to hash if they are concatenated first.
 """
 _READ_BYTES = 16 << 20
 
@@ -65,9 +65,8 @@ def build_canonical(
 ) -> CanonicalFile:
     """Build a database file from sorted `records` (the `key` bucket) and sorted `entries` (all other buckets).
 
-    `sink` receives the pages from page 2 onwards. If the expected SHA-256 of the pages is already known, pass it as
-    `promised`. The hash is then not computed, and the caller must read the file back to verify it. Raises `FormatError`
-    if elements are unsorted or too large.
+    `sink` receives the pages from page 2 onwards. To skip hashing them, pass their expected SHA-256 as `promised`. The
+    caller must then read the file back to verify that hash. Raises `FormatError` if elements are unsorted or too large.
     """
     return _built(_buckets(entries, records), page_size, sink, promised, in_any_order=False)
 
@@ -75,10 +74,11 @@ def build_canonical(
 def build_in_any_order(
     buckets: Iterable[Bucket], *, page_size: int, sink: Callable[[list[bytes]], None]
 ) -> CanonicalFile:
-    """Build a database like `build_canonical`, but accept the buckets in any order, for callers that can produce some
-    buckets only after others.
+    """Build a database like `build_canonical`, but accept the buckets in any order. This is for callers in which the
+    content of one bucket depends on another.
 
-    The result is a valid database for `SnapshotFile`, but it is not canonical and its `hash` differs from etcd's.
+    The result is a valid database that `SnapshotFile` can write. However, its layout is not canonical, and its `hash`
+    differs from the one that etcd would compute.
     """
     return _built(buckets, page_size, sink, "", in_any_order=True)
 
@@ -119,11 +119,11 @@ class SnapshotFile:
         file.write([bytes(2 * page_size)])
 
     def follow(self, size: int) -> ReadBack:
-        """Start reading the file back while it is still being written. `size` is the expected final size. The caller
-        must keep advancing the returned reader.
+        """Start verifying the file by reading it back while it is still being written. The caller must advance the
+        returned reader as more pages are written.
 
-        The SHA-256 has to begin with the meta pages, which have not been written yet, so their content is predicted
-        from `size`. If the prediction turns out to be wrong, `complete` reads the file again.
+        The file's SHA-256 starts with the meta pages, but they are written last. Their content is therefore predicted
+        from `size`, the expected final size. If the prediction is wrong, `complete` reads the file again.
         """
         self._following = ReadBack(self._file.descriptor, usual_meta_pages(size, self._page_size))
         return self._following
@@ -224,8 +224,8 @@ class ReadBack(Closing):
 
 
 class _PagesDigests:
-    """Two SHA-256 digests of a file that starts with the pages `first`: one in file order, and one with `first` moved
-    to the end.
+    """Two SHA-256 digests of a database file. One covers the pages in file order. The other covers them in the order in
+    which they are built, with the meta pages (`first`) at the end.
     """
 
     def __init__(self, first: bytes) -> None:

@@ -35,7 +35,9 @@ lazy from backstay.findings.snapshots import (
 )
 
 _SMALL_SHARE = 8
-"""A file is considered suspicious if fewer than one in this many pages are reachable (see etcd-files, section 8.3)."""
+"""A file is suspected of being an inconsistent copy if less than 1/N of its pages are reachable, where N is this value
+(see etcd-files, section 8.3).
+"""
 
 _FEW_PAGES = 64
 """The minimum number of pages that a file must have for its proportion of reachable pages to be checked."""
@@ -146,13 +148,15 @@ def check_applied_index(inspection: Inspection) -> Iterator[Finding]:
 
 
 def check_reachability(inspection: Inspection) -> Iterator[Finding]:
-    """Check a file that has no SHA-256 trailer for signs that it was copied while etcd was writing to it.
+    """Check whether a file without a SHA-256 trailer appears to have been copied while etcd was writing to it.
 
-    The signs are certain kinds of corruption and, outside a data directory, a very small proportion of reachable pages.
+    Such a copy is recognised by characteristic kinds of corruption. If the file is not in a data directory, a very
+    small proportion of reachable pages is also reported.
     """
     reachable, total = inspection.reachable_pages, inspection.page_count
     if inspection.trailer not in (Trailer.MISSING, Trailer.NOT_DUE):
-        # A snapshot streamed by etcd is not an inconsistent copy of a live file, even if few of its pages are in use.
+        # The trailer shows that this is a snapshot rather than a copy of a live file, so it is normal if few of its
+        # pages are in use.
         return
     if inspection.trailer is Trailer.MISSING and total >= _FEW_PAGES and reachable * _SMALL_SHARE < total:
         yield REACHABLE_FEW.at("file", f"{reachable} of {total} pages are in use")

@@ -74,7 +74,9 @@ class Contents:
 
 
 def contents_with_log(store: OpenedStore, before: Contents) -> Contents:
-    """Return the metadata buckets as they are after replaying the WAL, keeping the findings already reported in `before`."""
+    """Decode the metadata buckets again, this time including the changes in the WAL. The findings from the first pass
+    (`before`) are kept.
+    """
     contents = Contents()
     for name in store.bucket_names():
         if name != schema.KEY:

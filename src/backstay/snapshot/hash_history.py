@@ -34,8 +34,8 @@ class LastComparison:
     differs: bool = False
     last_differed: float | None = None
     cluster_revision: int = 0
-    """The cluster's revision at `time` if stored hashes were compared, or 0 for freshly computed hashes. It can be
-    higher than the compared `revision`, because stored hashes were computed at an earlier revision.
+    """The cluster's revision at the time of the comparison. It is set only if the comparison used hashes that the
+    members stored at an earlier compaction, so it can be higher than `revision`. It is 0 for freshly computed hashes.
     """
 
 
@@ -53,8 +53,8 @@ class HashHistory:
         return max((earlier for earlier in self.compactions if earlier < compact_revision), default=None)
 
     def with_compaction(self, compact_revision: int) -> HashHistory:
-        """Return a copy with `compact_revision` recorded as the latest compaction. Any higher compact revision must
-        date from before a restore, so it is discarded.
+        """Return a copy of this history with `compact_revision` as the latest compaction. Higher compact revisions are
+        discarded, because they must have been recorded before the cluster was restored.
         """
         known = (self.compaction_before(compact_revision), compact_revision)
         return replace(self, compactions=tuple(revision for revision in known if revision is not None and revision > 0))
@@ -75,12 +75,12 @@ class HashHistory:
         return last is None or revision > last.revision
 
     def with_stored_hashes(self, agreement: Agreement, now: float, cluster_revision: int) -> HashHistory:
-        """Return a copy of this history with one more comparison, based on the hashes that the members stored at a
+        """Return a copy of this history that includes a comparison of the hashes that the members stored at a
         compaction. `cluster_revision` is the cluster's revision at the time of the comparison.
 
-        Matching hashes normally postpone the next full hash computation. However, stored hashes can be old, because
-        compaction may have stopped or may lag by days. The computation is therefore postponed only if the hashes cover
-        the revision that the cluster had reached at the previous comparison.
+        If these hashes match, the members normally do not have to compute fresh hashes until later. However, stored
+        hashes can be old, because compaction may have stopped or may lag by days. They therefore postpone the
+        computation only if they cover all writes up to the previous comparison.
         """
         same = frozenset(member for member in agreement.same if self.is_new(member, agreement.revision))
         members = dict(self.with_fresh_hashes(agreement._replace(same=same), now).members)

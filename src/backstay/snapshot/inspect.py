@@ -35,10 +35,11 @@ def inspect(
 ) -> Inspection:
     """Inspect an open snapshot or data directory.
 
-    * `with_hash_kv` is the rule for computing HashKV at the latest revision. HashKV is not computed if no rule is given
-      or the database is corrupt.
-    * If `with_hash` is false, etcd's HASH may be reported as 0, which avoids reading large values in full.
-    * If `classifies` is true, the pass that computes HashKV also classifies the records for a backup where possible.
+    * Pass a hashing rule as `with_hash_kv` to compute HashKV at the latest revision. HashKV is not computed for a
+      corrupt database.
+    * Set `with_hash` to False to avoid reading large values in full. etcd's HASH may then be reported as 0.
+    * Set `classifies` to also compute the per-record flags and hashes for a backup, if this is possible while computing
+      HashKV.
 
     For a data directory, the structure check and HASH cover only the database file. The records and other entries also
     include the changes in the WAL.

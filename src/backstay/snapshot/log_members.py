@@ -17,8 +17,8 @@ from backstay.store.state import Membership
 from backstay.text.values import MemberId
 
 _PUBLICATION_MARKS = (b"/attributes", b"\xaa\x51")
-"""Byte patterns that identify a request to publish member attributes: the v2 request path and the protobuf tag of
-`cluster_member_attr_set`.
+"""Byte patterns that identify a WAL entry in which a member publishes its attributes. They are the request path used by
+the v2 API and the protobuf tag of `cluster_member_attr_set`.
 """
 _LONGEST_PUBLICATION = 4096
 

@@ -12,10 +12,10 @@ lazy from backstay.runtime.clock import SystemClock
 
 
 def with_majority_first(options: ConnectionOptions, state: Path | None) -> ConnectionOptions:
-    """Return `options` with the endpoints reordered so that members whose data is known to have diverged come last.
+    """Return `options` with the endpoints reordered so that members whose data has diverged are tried last.
 
-    The change archive continues from a backup, so changes must be read from a member whose data matches that backup.
-    This function contacts etcd only if this host has previously recorded a divergence.
+    The change archive records the changes that follow a backup, so it must read them from a member whose data matches
+    that backup. etcd is contacted only if this host has already recorded that a member has diverged.
     """
     if state is None or not read_differences(state):
         return options

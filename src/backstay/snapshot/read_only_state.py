@@ -91,11 +91,11 @@ def _go_back(state: StoreState, store: OpenedStore, at: Revision) -> None:
 
 
 def view_file(store: OpenedStore, state: StoreState) -> tuple[int, Iterator[bytes]]:
-    """Produce a database file of the view for the Snapshot RPC, and return its size in bytes and an iterator over its
-    content.
+    """Serve the Snapshot RPC for a read-only view of a backup. Return the size of the database file in bytes and an
+    iterator over its content.
 
-    If the view covers an entire backup file that has no gaps in its key versions, that file is streamed directly.
-    Otherwise, a new file is built in the temporary directory.
+    The backup file is streamed directly if the view shows all of it and no key's version numbers have a gap. Otherwise,
+    a new file is built in the temporary directory.
     """
     gap = min(inspect(store, with_trailer=False, with_hash=False).records.last_version_gap, state.revision)
     if store.tail is None and state.revision == store.revision and not gap:

@@ -1,9 +1,9 @@
-"""Removes gaps in key version numbers (see `formats.record_scan`) from database files that etcd may be started from.
+"""Removes gaps in key version numbers from database files that etcd may be started from. etcd derives a key's version
+by counting its records, so a gap makes it store wrong versions (see `formats.record_scan`).
 
-Compacting at the revision of the last gap removes the older records of the affected key and closes all gaps. Usually
-the database has already been compacted that far, so only inaccessible records are dropped. If etcd has already stored
-an incorrect version, the compact revision is raised to the revision of that put. Keys and values are unchanged in both
-cases.
+The gaps are removed by compacting up to the last one. Usually the database has already been compacted that far, so only
+records that clients can no longer read are dropped. If etcd has already stored a wrong version, the compact revision is
+raised to the revision of that put. The current keys and values are not affected.
 """
 
 from collections.abc import Iterable
@@ -36,8 +36,8 @@ def records_without_gaps(store: OpenedStore, last_gap: int) -> Iterable[Element]
 
 
 def entry_without_gaps(store: OpenedStore, last_gap: int, bucket: bytes, key: bytes, value: bytes) -> Element:
-    """Return an entry to write to a bucket other than `key`. If `records_without_gaps` compacts the records further
-    than etcd had, the stored compact revision is raised to match. All other entries are unchanged.
+    """Return the entry to write to a bucket other than `key` when version gaps are removed. Only the stored compact
+    revision can change: it is raised if removing the gaps compacts the database further than etcd had.
     """
     if (bucket, key) == (schema.META, schema.SCHEDULED_COMPACT) and last_gap > max(store.compact_revision, 0):
         return key, mvcc.encode_revision(mvcc.RevisionKey(last_gap, 0))

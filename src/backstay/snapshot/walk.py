@@ -54,7 +54,8 @@ class _Walk:
     def run(self) -> None:
         """Scan the entire database file."""
         self._progress.begin("checking", self._database.data_size)
-        # Local variables are faster than attributes, and this loop runs once per page, often for a single record.
+        # Use local variables, which are faster than attributes. The loop runs once per page, and a page often holds
+        # only one record.
         take = self._contents.take
         batch: list[RecordPage] = []
         checksum = element_count = element_bytes = unreported = walked = 0

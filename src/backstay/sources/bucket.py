@@ -21,8 +21,8 @@ from backstay.telemetry import Progress
 
 @dataclass(frozen=True, slots=True)
 class BucketFile:
-    """An object in an open blob store. `address` is the URL shown to the user. `typed` also includes the URL
-    parameters, so it can be passed to a command.
+    """An object in an open blob store. `address` is its URL for display. `typed` is the full URL including its
+    parameters, as the user would enter it in a command.
     """
 
     store: BlobStore

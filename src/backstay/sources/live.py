@@ -172,8 +172,9 @@ class LiveSource(Closing):
         self._client.close()
 
     def _first_between(self, keys: Sequence[bytes], revision: Revision) -> dict[bytes, KeyValue]:
-        """Fetch up to `len(keys)` keys from the range spanned by `keys` in a single request. This usually returns the
-        requested keys, because sorted keys in the same directory tend to be adjacent.
+        """Try to fetch `keys` with a single range request, from the first key to the last and limited to `len(keys)`
+        results. Other keys may lie in between, but the requested keys are usually adjacent, so the result usually
+        contains all of them.
         """
         if len(keys) == 1 or not keys[0] or self._permitted() != _EVERYTHING:
             return {}
@@ -181,8 +182,8 @@ class LiveSource(Closing):
         return {item.key: live_history.as_stored(item) for item in page.items}
 
     def _probe(self, revision: int = NEWEST, *, serializable: bool = False) -> RangeResult:
-        """Send a count-only range request for a key that the user may read. The response shows the current revision,
-        and an error shows that `revision` cannot be read.
+        """Get the current revision and check that `revision` can be read. This sends a count-only range request for a
+        key that the user may read, which fails if `revision` is unavailable.
         """
         key = (self._readable or _EVERYTHING)[0].start
         try:

@@ -38,8 +38,8 @@ _ANSWERS = 2
 _FEW_KEYS = 50
 """If no more than this many values are needed at the compact revision, they are fetched individually."""
 _AHEAD_BYTES = 32 << 20
-"""The approximate number of bytes of values to prefetch at the compact revision, using paginated range requests. Values
-beyond this limit are fetched with one request each.
+"""The approximate limit, in bytes, on the values that are prefetched at the compact revision with paginated range
+requests. Any further values are fetched individually.
 """
 
 
@@ -52,12 +52,12 @@ def records(
     since: Revision = FIRST,
     seek: Seek | None = None,
 ) -> Iterator[Record]:
-    """Yield the key-value records in the range from revision `since` to `revision`, in order. Sub-revisions are
-    numbered from 0 because etcd does not return them.
+    """Yield the history of a key range from revision `since` to `revision`, in order. etcd does not return
+    sub-revisions, so the records of each revision are numbered from 0.
 
-    If `since` is at or below the compact revision, all records that survived the compaction come first, including those
-    older than `since`. Keys skipped by `seek` may be omitted. Raises `RevisionCompacted` if the history is compacted
-    while it is being read.
+    If `since` is at or below the compact revision, the result starts with all records that survived the compaction,
+    even those older than `since`. `seek` is an optional hint about unneeded keys, which may then be omitted. Raises
+    `RevisionCompacted` if the history is compacted while it is being read.
     """
     first = Revision(1) if compact_revision == NO_COMPACTION else Revision(compact_revision + 1)
     if compact_revision != NO_COMPACTION and since <= compact_revision:
@@ -118,8 +118,8 @@ def follow(
 def _cancelling(watcher: Watcher) -> Iterator[Watcher]:
     """Yield `watcher` and cancel the watch on exit.
 
-    If the caller abandons its generator, the garbage collector closes it, possibly in a thread that already holds the
-    connection's lock. To avoid a deadlock, the watch is then cancelled from a new thread. That thread is started with
+    If the caller abandons its generator, the garbage collector triggers the exit, possibly on a thread that already
+    holds the connection's lock. Cancelling on that thread would deadlock, so a new thread is used. It is started with
     `_thread`, because `threading` also acquires locks.
     """
     with ExitStack() as stack:
@@ -171,12 +171,12 @@ def as_stored(item: results.KeyValue) -> KeyValue:
 
 
 def _may_send_more(client: Client, key: bytes, range_end: bytes, seen: Revision, revision: Revision) -> bool:
-    """Check whether a watch may still have events to send, because keys in the range changed between revisions `seen`
-    and `revision`.
+    """Check whether a watch may still have events to send, by looking for keys in the range that changed between
+    revisions `seen` and `revision`.
 
-    The check compares the keys at the two revisions, so it misses a key that was both created and deleted in between.
-    To give etcd time to send such events, the function first waits for any scan of the history to finish. It does so by
-    creating a new watch, because etcd does not confirm new watches during a scan.
+    This does not detect a key that was created and deleted again in between. To give etcd time to send such events, the
+    function first waits until etcd has finished scanning the history for watchers. It waits by creating another watch,
+    because etcd does not confirm a new watch during a scan.
     """
     with client.watch(key, range_end=range_end) as watcher:
         watcher.poll(math.inf)

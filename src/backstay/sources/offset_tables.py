@@ -19,9 +19,10 @@ from backstay.snapshot.opened import OpenedStore
 from backstay.sources.selection import Selection
 
 type RecordLocation = int | bytes
-"""The location of a record: either `offset << 32 | length` within the database buffer, or the record's bytes.
+"""The location of a record, packed as `offset << 32 | length` within the database buffer, or else the bytes of the
+record itself.
 
-If the location is an integer and the key is shorter than 128 bytes, the record is guaranteed to start with the key.
+A record with a packed location always has its key as the first field, unless the key is 128 bytes or longer.
 """
 _AT_ONCE = 1000
 _STEP_BYTES = 64 << 20
@@ -106,15 +107,16 @@ class NativeLocations:
     ) -> Iterator[tuple[bytes, RecordLocation]]:
         """Iterate in key order over the keys that may match a search, with the location of each key's record.
 
-        A record stored in the file may match if it covers one of the byte offsets in `hits`, or if the `lets_through`
-        callback accepts the first bytes of its value. Records stored elsewhere are always included.
+        `hits` are the file offsets at which the search text was found. A record is included if it contains one of these
+        offsets, or if the callback `lets_through` returns true for the first bytes of its value. Records that are not
+        stored in the file are always included.
         """
         found = _in_pieces(self._records.sifted(self._buffer, hits, lets_through).in_order, self._buffer)
         return heapq.merge(found, sorted(self._elsewhere.items())) if self._elsewhere else found
 
     def entries(self) -> Iterator[tuple[bytes, int, int, int, int, int] | tuple[bytes, RecordLocation]]:
-        """Iterate over the keys in order, returning the fields of an `Entry` for each. For a record with an unusual
-        encoding, return the key and the record's location instead.
+        """Iterate over the keys in order, yielding each key's metadata as a tuple with the fields of `Entry`. If a
+        record has an unusual encoding, yield only the key and the record's location.
         """
         found = _in_pieces(self._records.entries, self._buffer)
         return heapq.merge(found, sorted(self._elsewhere.items()), key=itemgetter(0)) if self._elsewhere else found

@@ -11,9 +11,10 @@ class Sieve(NamedTuple):
     """A search prefilter that selects values by their raw bytes. It accepts a value that contains any of the byte
     strings in `needles`.
 
-    Some values contain text that only appears after decoding. The function `lets_through` recognises such values by
-    their first bytes, and they are accepted too. Its result is cached per type. If a value starts with a type header,
-    as Kubernetes values do (`k8s` followed by NUL), the function must therefore decide on the type alone.
+    Some values reveal their text only after decoding, so they have to be accepted too. The callback `lets_through`
+    recognises them by their first bytes. Kubernetes values start with a type header (`k8s` followed by NUL), and the
+    callback's result is cached for each type. For values with such a header, the result must therefore depend only on
+    the type.
     """
 
     needles: tuple[bytes, ...]

@@ -122,8 +122,8 @@ class _Walk:
                 key = hashkv.user_key(buffer, value_at, value_end)
                 location = value_at << _LENGTH_BITS | value_size if len(key) >= 0x80 else buffer[value_at:value_end]
             if not key or (matches is not None and not matches(key)):
-                # Skip unselected keys and records without a key, which are markers left by a restore with a revision
-                # bump.
+                # Skip keys that are not selected. Also skip the keyless record that a restore with a revision bump
+                # leaves as a marker.
                 continue
             if self._has_limits:
                 revision = buffer[key_at:value_at]
@@ -137,8 +137,8 @@ class _Walk:
                 alive.pop(key, None)
             else:
                 alive[key] = location
-        # When all revisions are read, the limits only exclude records at revision 0. These can occur only on the first
-        # page, so stop checking.
+        # If all revisions are wanted, the revision check only serves to skip records at revision 0. Such records can
+        # only be on the first page, so disable the check for the remaining pages.
         if self._is_whole:
             self._has_limits = False
         return False

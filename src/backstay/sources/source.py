@@ -100,7 +100,9 @@ class Source(Protocol):
         ...
 
     def items_of(self, keys: Sequence[bytes], revision: Revision = NEWEST) -> Iterator[KeyValue]:
-        """Iterate over the items for the given keys, which must be sorted. Use this method to read a subset of a long key list."""
+        """Iterate over the given keys and their values. `keys` must be sorted. Use this method to read the values of
+        some of the keys in a long listing.
+        """
         ...
 
     def history(self, key: bytes) -> Iterator[Record]:

@@ -27,8 +27,8 @@ lazy from backstay.sources.prefilter import Sieve
 
 _ALL = Selection()
 _SEARCHES_BEFORE_INDEX = 8
-"""The number of lookups at one revision that causes an index to be built. Indexing all keys takes about as long as this
-many file searches.
+"""The number of lookups at the same revision after which all keys are indexed. Building the index takes about as long
+as searching the file this many times.
 """
 
 
@@ -176,8 +176,8 @@ class StoredSource(Closing):
                 yield record.item.key, len(data)
 
     def sample(self, count: int) -> Iterator[KeyValue]:
-        """Yield a sample of about `count` of the oldest and `count` of the newest records in the database, skipping
-        tombstones, followed by up to `count` records from the WAL. Only the first and last pages are read.
+        """Yield a sample of the records without reading the whole database. The sample contains about `count` records
+        from each end of the database, excluding tombstones, followed by up to `count` records from the WAL.
         """
         bucket = self._store.database.bucket(schema.KEY)
         for reverse in (False, True):

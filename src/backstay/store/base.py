@@ -54,9 +54,8 @@ class Base:
     def __init__(self, database: Database, before: Base | None = None, new_leaves: Sequence[PagePlace] = ()) -> None:
         """Open a view of `database`.
 
-        To avoid reading everything again after records were appended, pass the previous view as `before` and the added
-        leaf pages as `new_leaves`. Only those pages are then read. The database must contain the previous view's
-        records followed by the new pages.
+        If `database` is an earlier database with leaf pages appended, pass the earlier view as `before` and the
+        appended pages as `new_leaves`. Only those pages are then read, instead of the whole tree.
         """
         self.database = database
         self._records: Bucket | None = database.bucket(schema.KEY)
@@ -175,8 +174,8 @@ class Base:
         read_natively: Callable[[Sequence[int]], tuple[list[Read], int]],
         read_page: Callable[[Page], list[Read]],
     ) -> Iterator[list[Read]]:
-        """Read the leaf pages from `position` onwards. The native extension reads regular pages and reports how many it
-        has read. All other pages are read in Python.
+        """Read the leaf pages from `position` onwards. The native extension reads as many pages as it can, and any page
+        that it cannot handle is read in Python.
         """
         if self._records is None or self._lookup is None:
             return

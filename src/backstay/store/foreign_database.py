@@ -14,19 +14,20 @@ NEXT_STEP_IF_FOREIGN = (
 )
 
 _MANY_WRITES = 16
-"""The number of WAL writes that must be missing from the database to show that the two do not match. A smaller
-difference could be explained by later changes to leases or users.
+"""The minimum number of WAL writes that must be missing from the database before the two are treated as unrelated. A
+few missing writes could be requests that etcd rejected, because leases or users were different at the time.
 """
 
 
 def why_foreign(state: StoreState, log: Log) -> str | None:
-    """Check that the database matches the WAL entries that were already applied to it. Return a description of the
-    contradiction, or None if there is none.
+    """Check the database against the WAL entries that it should already contain. Return a description of the mismatch,
+    or None if none is found.
 
-    `state` is the database before later entries are replayed. Its key index must include the keys in `log.earlier`.
+    `state` must hold the database before any later entries are replayed, and its key index must include the keys in
+    `log.earlier`.
 
-    Rolling a backup forward requires positive evidence of a match. This check does not, because the database and the
-    WAL were found in the same directory.
+    The two are assumed to belong together unless there is evidence against it, because they were found in the same
+    directory. Rolling a backup forward is stricter and requires positive evidence of a match.
     """
     if not log.earlier or log.earlier[-1].index != state.consistent_index:
         return None
@@ -55,11 +56,12 @@ def why_foreign(state: StoreState, log: Log) -> str | None:
 
 
 def _is_restored_into_new_cluster(state: StoreState, log: Log) -> bool:
-    """Check whether an existing database appears to have been placed in a new cluster's data directory. The sign is
-    that the database has records from before the first leader election, although the WAL was not created by a restore.
+    """Check whether an existing database appears to have been copied into the data directory of a new cluster. Such a
+    database already contains data although it has not applied the cluster's first leader election, and the WAL shows no
+    sign of a restore.
 
-    Other tools may produce such a directory. Once etcd has run on it, however, the database has applied the WAL entry
-    for that election.
+    Other tools may create such a directory on purpose. It stops matching this check once etcd has run on it and applied
+    the election's WAL entry.
     """
     has_only_members = log.earlier[0].index == 1 and all(entry.kind is not EntryType.NORMAL for entry in log.earlier)
     following = next((entry for entry in log.entries if entry.kind is EntryType.NORMAL), None)

@@ -21,7 +21,7 @@ from backstay.text.values import Revision
 _BASE_BYTES = 32 << 20
 """The number of bytes that the native extension reads from the database file per call. Python can handle signals between calls."""
 _MEMORY_BYTES = 64 << 10
-"""The number of bytes of in-memory records that the native extension reads per call. Each call takes less than 0.1 ms."""
+"""The number of bytes of in-memory records that the native extension reads per call. This keeps each call under 0.1 ms."""
 
 
 def plan_hash_kv(
@@ -71,8 +71,7 @@ def _native_hash(
             time.sleep(time.perf_counter() - begun)
     _, _, live_keys, _, _ = kernel.totals
     if is_compacting and not live_keys:
-        # Only the Python implementation handles the special case of compacting a keyspace whose keys have all been
-        # deleted.
+        # A compaction after all keys have been deleted is a special case, so leave it to the Python implementation.
         return None
     if not kernel.begin_hash(buffer, at, compacted, CURRENT_RULE.skips_tombstone_at_compaction, False):
         return None

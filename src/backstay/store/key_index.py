@@ -26,19 +26,19 @@ from backstay.text.values import Revision
 MAIN_SHIFT = 61
 """The bit offset of the main revision in a packed revision.
 
-Python hashes integers modulo 2**61 - 1, so this shift places consecutive revisions in adjacent dictionary slots, which
-speeds up access.
+Python hashes integers modulo 2**61 - 1, so with a shift of 61, consecutive revisions get consecutive hashes. They then
+occupy adjacent dictionary slots, which speeds up access.
 """
 SUB_SHIFT = 20
-"""The bit offset of the sub-revision in a packed revision. It is large enough that the hashes of one transaction's
-records do not collide with the hashes of the following transactions.
+"""The bit offset of the sub-revision in a packed revision. The shift spreads out the hashes of a transaction's records,
+so that they do not collide with the hashes of the next revisions.
 """
 MOST_SUB = (1 << MAIN_SHIFT - SUB_SHIFT) - 1
 
 _History = int | list[int]
 _KEYS_AT_ONCE = 128
-"""The number of keys to look up per batch. Batching lets memory accesses overlap, at a cost of a few microseconds for
-callers that need only one key.
+"""The number of keys to look up per batch. Batching is faster because the CPU can overlap the memory accesses, but it
+wastes a few microseconds if the caller needs only one key.
 """
 
 
@@ -98,8 +98,9 @@ class KeyIndex:
     def add_all(self, heads: Iterable[tuple[int, bytes, int]]) -> None:
         """Add records in bulk when loading a database.
 
-        Each item is a tuple of a packed revision, a key and an ignored value. After a bulk load, `count` is slow for
-        revisions older than the last one added.
+        Each item is a tuple of three fields, of which only the packed revision and the key are used. Bulk loading does
+        not track when keys were created and deleted, so counting keys is slow at revisions older than the last one
+        added.
         """
         histories, compactable, lives = self._histories, self._compactable, self._lives
         dead, packed = lives.dead, 0
@@ -177,8 +178,8 @@ class KeyIndex:
         return known - self._lives.count_dead(start, end) - gained
 
     def keys_to_count(self, start: bytes, end: bytes | None, at: Revision) -> int:
-        """Return the number of keys that `count` would have to scan for this range. No scan is needed, and the result
-        is 0, if the index still tracks every key creation and deletion since revision `at`.
+        """Return the number of keys that `count` would have to scan to count this range at revision `at`. This is 0 if
+        the count can be derived from the tracked creations and deletions of keys.
         """
         return 0 if self._lives.remembers((at + 1) << MAIN_SHIFT) else self._keys.count(start, end)
 

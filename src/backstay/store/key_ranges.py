@@ -1,8 +1,10 @@
 """Key ranges as specified in etcd requests, and sets of key ranges.
 
-range_end empty      the single key              [key, key 00)
-range_end 00         all keys from key onwards   [key, none)
-any other value      [key, range_end), which is empty if range_end <= key
+A request's `range_end` determines the range:
+
+* If it is empty, the range contains only `key`.
+* If it is a single zero byte, the range contains all keys from `key` onwards.
+* Otherwise, the range is [key, range_end), which is empty if range_end <= key.
 """
 
 from bisect import bisect_right
@@ -55,8 +57,8 @@ class RangeSet:
         return iter(self._ranges)
 
     def covers(self, wanted: KeyRange) -> bool:
-        """Check whether the set contains the entire range `wanted`. As in etcd, only the start of an empty range (end
-        <= start) is checked.
+        """Check whether the set contains the entire range `wanted`. As in etcd, an empty range (end <= start) is
+        treated as contained if the set contains its start key.
         """
         if wanted.is_empty:
             return self.holds(wanted.start)

@@ -15,8 +15,8 @@ from backstay.text.values import LeaseId, Revision
 def load_state(database: Database, interest: Interest | None = None) -> StoreState:
     """Load the MVCC state from a database. Raises `FormatError` if the database is corrupt.
 
-    The index needs about 300 bytes per key. If `interest` is given, only the keys that it selects are indexed. The
-    resulting state can then only read those keys and apply the WAL entries from which `interest` was built.
+    The key index needs about 300 bytes per key. To save memory, pass `interest` to index only the keys that certain WAL
+    entries use. The state can then be used only to apply those entries and to read those keys.
     """
     state = StoreState(Base(database))
     load_into(state, interest)
@@ -34,8 +34,8 @@ def load_into(state: StoreState, interest: Interest | None = None) -> None:
     state.term = _number(meta, schema.TERM)
     if schema.SEALING in meta:
         note = decode_sealing_note(meta[schema.SEALING])
-        # The encryption metadata is valid only for the consistent index at which it was saved. If another process has
-        # written to the file since then, the file may contain unencrypted values.
+        # The encryption metadata was saved together with a consistent index. If the database now has a different index,
+        # another process has written to it and may have added unencrypted values.
         state.sealing_note = note if note.consistent_index == state.consistent_index else note._replace(rule=b"")
     _load_tables(state, base, meta)
     leases = state.leases
@@ -48,13 +48,14 @@ def load_into(state: StoreState, interest: Interest | None = None) -> None:
 
 
 def _of_interest(heads: Iterable[PackedHead], interest: Interest, state: StoreState) -> Iterator[PackedHead]:
-    """Yield only the records that affect the keys and leases in `interest`:
-    * all records of the keys that it selects
-    * records that attach a key to one of its leases
+    """Yield only the records that are relevant to the keys and leases selected by `interest`:
+
+    * all records of a selected key
+    * records that attach a key to a selected lease
     * later records of a key, for as long as the key is attached to a lease
 
-    This function attaches keys to their leases itself. It cannot leave that to the caller, because the same batch may
-    contain a later record for the same key.
+    The last case depends on which keys are currently attached, so this function updates the attachments after each
+    record. The caller would only update them after the whole batch, which is too late.
     """
     for head in heads:
         _, key, lease = head

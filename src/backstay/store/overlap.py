@@ -1,19 +1,21 @@
 """Checks that a database and a WAL share the same history by comparing the writes that both contain (the overlap).
 
-IDs and terms are not sufficient, because two clusters started with the same flags have identical IDs and terms. WAL
-entries also do not record revisions. The check therefore walks backwards through the entries from the database's
-consistent_index, and through the revisions from the latest one. Because the database contains the data at each
-revision, each entry can be re-executed:
+Comparing IDs and terms is not enough, because they are identical in two clusters started with the same flags. Writes
+cannot be matched by revision either, because WAL entries do not record revisions.
 
-    entry             executed before revision r    executed at r      revision after the previous entry
+The check therefore walks backwards through the WAL and the database together, starting at the last applied entry and
+the latest revision. At each revision r, it executes the entry twice, on the data before r and on the data at r. The two
+results show which revision the database had before the entry:
+
+    entry             executed before revision r    executed at r      revision before the entry
     put a 1           writes the records of r       writes             r - 1
     failed txn        does not write                does not write     r
     second `del a`    writes the records of r       does not write     r - 1 or r (both are tracked)
-    foreign put       writes different records      writes             none (a contradiction)
+    unrelated put     writes different records      writes             none (a contradiction)
 
-Leases, users and alarms are not versioned. If the WAL shows that they have changed since an entry, that entry may have
-been rejected. Below the compact revision, only the latest record of each key remains, and it must match the last write
-to that key.
+Leases, users and alarms have no history. If the WAL shows that they changed after an entry, etcd may have rejected that
+entry. Below the compact revision, only the latest record of each key remains, and it must match the last write to that
+key.
 
 See docs/decisions/0092 for the rationale and limitations.
 """
@@ -47,7 +49,7 @@ _MOST_POSITIONS = 8
 _MOST_CONTENTS = 10_000
 _MOST_RANGES = 256
 _LATER_ENTRIES = 1_000
-"""The number of later WAL entries to examine, beyond those that both the WAL and the database contain."""
+"""The maximum number of WAL entries to examine after the database's last applied entry."""
 
 _CHANGES_ACCESS = (
     requests.AuthEnable, requests.AuthDisable, requests.UserAdd, requests.UserDelete, requests.UserChangePassword,
@@ -63,17 +65,15 @@ class Overlap:
     contradiction: str = ""
     """The reason why the database and the WAL cannot share the same history, or empty if no contradiction was found."""
     unexplained: int = 0
-    """The number of WAL writes that etcd probably accepted but that have no record in the database, at the start of the
-    range that both files cover.
+    """The number of WAL writes that etcd probably accepted, but that are missing from the database. Only writes older
+    than the oldest matched write are counted.
     """
     is_excused: bool = False
-    """Whether the database matches the WAL only if one assumes that etcd rejected a write. This cannot be verified,
-    because the access rules have changed since that write.
+    """Whether the database matches the WAL only on the assumption that etcd rejected one of the writes. That assumption
+    cannot be checked, because users or permissions have changed since the write.
     """
     missing: int = 0
-    """The number of puts in the WAL that probably succeeded but have no record in the database. Only puts below the
-    compact revision are counted.
-    """
+    """The number of puts below the compact revision that etcd probably accepted, but that are missing from the database."""
     confirmed: int = 0
     """The number of revisions that were found in both the database and the WAL. Revisions that contain only deletions
     are not counted.
@@ -83,19 +83,19 @@ class Overlap:
     lowest_start: int = 0
     """A lower bound on the database's revision just before the oldest WAL entry that was compared."""
     contents: dict[int, int] = field(default_factory=dict)
-    """A sample of the WAL writes that were matched to the database. It maps the hash of each key-value pair to the size
-    of the value, or to 0 if several WAL entries write the same pair.
+    """A sample of the WAL writes that match the database, keyed by the hash of the key and value. Each entry is the
+    size of the value, or 0 if the same key and value were written more than once.
     """
     alarms: dict[Alarm, bool] = field(default_factory=dict)
     leases: dict[int, bool] = field(default_factory=dict)
     """For each alarm or lease, whether the last WAL entry that affected it created it (True) or removed it (False)."""
 
     def is_distinctive(self, later: Iterable[bytes]) -> bool:
-        """Check whether the matched writes are distinctive enough to show a shared history. Only unique data counts: a
-        write is ignored if it is repeated among the matched writes or in the `later` requests.
+        """Check whether the matched writes contain enough unique data to rule out a coincidental match.
 
-        For example, a heartbeat that always writes the same value would match any position in any cluster. A single
-        short value such as `true` is not sufficient either.
+        A write does not count if the same key and value occur again, among the matched writes or in the `later`
+        requests. For example, a heartbeat that always writes the same value would match at any position in any cluster.
+        A single short value such as `true` is not enough either.
         """
         repeated = {
             hash((put.key, put.value))
@@ -189,8 +189,10 @@ class _Write(NamedTuple):
 
 
 def _decoded(data: bytes, *, is_plain: bool) -> _Write | Message | None:
-    """Decode a WAL entry, returning a `_Write` if it may modify keys, None if it is malformed, and the request body
-    otherwise. `is_plain` enables a fast path that does not decode the user.
+    """Decode a WAL entry. Return a `_Write` if the entry may modify keys, the request body if it cannot, and None if
+    the entry is malformed.
+
+    If `is_plain` is true, simple writes are decoded by a fast path that ignores which user made them.
     """
     if is_plain and (plain := decode_plain_write(data)) is not None:
         return _Write((_Put(plain[0], plain[1], 0),), None, plain[2])
@@ -233,8 +235,8 @@ class _Rules:
     def __init__(self, state: StoreState, overlap: Overlap) -> None:
         self._overlap = overlap
         self._probable = StoreState(state.base)
-        """An estimate of the store's state at the WAL entry being examined. It has the access rules from the database
-        and the alarms that were probably active at that entry.
+        """The access rules and alarms that probably applied to the WAL entry being examined. The access rules are taken
+        from the database, and the alarms are an estimate.
         """
         self._probable.access, self._probable.alarms = state.access, set(state.alarms)
         self._leases: set[int] = set(state.leases.granted)
@@ -248,8 +250,11 @@ class _Rules:
         self.has_access_changed = False
 
     def undo_later(self, later: Iterable[bytes]) -> None:
-        """Account for the effects of later WAL entries, which may already have been applied to the database. If they
-        granted leases or cleared alarms, the database no longer shows the leases and alarms that earlier entries saw.
+        """Allow for lease and alarm changes that the database already contains although they follow its last applied
+        WAL entry.
+
+        A lease granted by such an entry may not have existed for earlier entries, and an alarm that it cleared was
+        probably still active.
         """
         seen: set[Alarm] = set()
         for data in islice(later, _LATER_ENTRIES):
@@ -311,9 +316,9 @@ class _Rules:
         elif isinstance(body, _CHANGES_ACCESS):
             self._may_need_permission |= isinstance(body, requests.AuthDisable)
             self.has_access_changed |= self._may_need_permission
-            # An auth change may explain why an earlier request was rejected. This need not be recorded if
-            # authentication is enabled: a request made before an effective change has an outdated auth revision, so it
-            # is already treated as rejected.
+            # An auth change may explain why an earlier request was rejected, so record it. This is unnecessary while
+            # authentication is enabled, because any request from before an effective change has an outdated auth
+            # revision and is already treated as rejected.
             self._has_changed |= self._may_need_permission and not self._probable.access.enabled
 
 
@@ -364,12 +369,12 @@ class _History:
         self._past = _PastState(state)
         self._newest, self._oldest = state.revision, max(state.compact_revision, EMPTY_STORE)
         self._positions: dict[int, int] = {state.revision: 0}
-        """The revisions that the database may have had at the current WAL entry. Each maps to the number of WAL writes
-        that had no matching database record since the last write that matched.
+        """The candidates for the database's revision at the current WAL entry. For each candidate, the value counts the
+        WAL writes without a database record that have been seen since the last match.
         """
         self._unexcused: set[int] = {state.revision}
-        """The candidate revisions that match the WAL without an unverifiable assumption. The others match only if a
-        write was rejected under access rules that have since changed (see `Overlap.is_excused`).
+        """The candidate revisions that match the WAL without assuming that etcd rejected a write under users or
+        permissions that have since changed. Such an assumption cannot be checked (see `Overlap.is_excused`).
         """
         self._is_pruned = False
         self._revisions = _revisions_backwards(state)
@@ -379,8 +384,8 @@ class _History:
 
     @property
     def is_left(self) -> bool:
-        """Whether the backward walk through the WAL may have reached the entry that wrote the compact revision. The
-        data from before that entry is no longer available.
+        """Whether the backward walk through the WAL may have reached the compacted part of the history, in which the
+        data at each revision is no longer available.
         """
         return self._overlap.lowest_start < self._oldest
 
@@ -390,8 +395,8 @@ class _History:
         return self._newest if self._is_pruned else max(self._positions)
 
     def step_back(self, index: int, write: _Write, outcome: _Outcome, has_access_changed: bool) -> bool:
-        """Move the backward comparison past one WAL entry, working out which revisions the database can have had before
-        that entry. Return False if the entry does not fit any of the revisions that were still possible.
+        """Step backwards over one WAL entry, and work out which revisions the database could have had before it. Return
+        False if the entry matches none of the candidate revisions.
         """
         overlap, before, unexcused = self._overlap, dict[int, int](), set[int]()
         for revision, unexplained in self._positions.items():  # The revisions are in ascending order.
@@ -435,8 +440,8 @@ class _History:
             return bool(records) and self._past.changes(write, revision - 1) == records
         self._past.revision = Revision(revision - 1)
         deleted = [self._past.read(key) for key, value, _ in records if value is None]
-        # Accept deleted keys that cannot be looked up, because the index may not contain the keys of a lease that no
-        # longer exists.
+        # Accept a deleted key that is not found. If its lease no longer exists, the key may not have been loaded into
+        # the index.
         return 0 < len(deleted) == len(records) and all(
             not item or item.lease == write.revoked_lease for item in deleted
         )
@@ -448,10 +453,10 @@ class _History:
 
 
 def _may_have_written(write: _Write, left: list[_Change]) -> bool:
-    """Check whether `write` could have produced the revision at which the database was compacted.
+    """Check whether `write` could have created the compact revision.
 
-    Compaction may have removed that revision's deletions, but it keeps all of its puts. `left` contains the records
-    that remain.
+    `left` contains the records of that revision that survived the compaction. They include all of its puts, but its
+    deletions may have been removed.
     """
     if not left:
         return bool(write.deletions or write.revoked_lease)
@@ -495,23 +500,23 @@ def _confirm(overlap: Overlap, records: list[_Change]) -> None:
 
 
 class _Survivors:
-    """Checks the compacted part of a database against the WAL. Each record that survived compaction is compared with
-    the last WAL write to its key.
+    """Checks the compacted part of a database against the WAL. Each record that survived compaction must match the last
+    WAL write to its key.
 
-    In this part, the exact revision after each WAL entry is unknown, so a lower and an upper bound are used instead.
-    `later` is the WAL entry that may have created the compact revision.
+    Without the history, the exact revision at each WAL entry is unknown, so only a lower and an upper bound are
+    tracked. The check goes backwards from `later`, the WAL write that may have created the compact revision.
     """
 
     def __init__(self, state: StoreState, overlap: Overlap, highest: int, later: _Write) -> None:
         self._state, self._overlap, self._highest = state, overlap, highest
         self._settled: set[bytes] = set()
-        """The keys whose final value or deletion may come from a later WAL entry than the one being checked."""
+        """The keys that no longer need checking, because a later WAL entry may account for their final value or deletion."""
         self._deleted: set[KeyRange] = set()
         self._note_deletions(later)
 
     def step_back(self, index: int, write: _Write, outcome: _Outcome, has_access_changed: bool) -> bool:
-        """Move back past one WAL entry while walking the WAL in reverse, and check the entry against the database.
-        Return False if the database contradicts the entry.
+        """Step backwards over one WAL entry and check it against the database. Return False if the database contradicts
+        the entry.
         """
         overlap, state = self._overlap, self._state
         is_sure = write.is_unconditional and outcome is _Outcome.ALLOWED

@@ -25,8 +25,8 @@ KEPT_BYTES = 32 << 20
 _REMEMBERED = 1_000
 """The maximum number of uncached ranges to remember after their first request."""
 _CHEAP_CHANGES = 100
-"""The base limit on the number of new records that are scanned to update a cached response. Longer responses get a
-higher limit, but scanning this many records is cheap even for a short one.
+"""The number of new records that can always be scanned to update a cached response, because this is cheap even for a
+short response. The limit is higher for longer responses.
 """
 
 _KEY_BYTES = 120

@@ -153,8 +153,8 @@ def read_piece(
 
 
 def _first(keys: Iterator[bytes], limit: int) -> list[bytes]:
-    """Return the first `limit` + 1 keys. The number is capped because some clients send the maximum possible limit, and
-    `islice` rejects anything larger.
+    """Return the first `limit` + 1 keys. Some clients send the largest possible limit, and adding 1 to it would make
+    `islice` fail, so the limit is capped.
     """
     return list(islice(keys, min(limit, sys.maxsize - 1) + 1))
 

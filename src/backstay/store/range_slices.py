@@ -91,10 +91,10 @@ def _key_slices(view: ReadView, request: requests.Range) -> Iterator[list[bytes]
 
 
 def _count(view: ReadView, request: requests.Range) -> Generator[None, None, tuple[int, Iterator[list[bytes]]]]:
-    """Count the keys in a range at an older revision. Return the count and the key slices needed for the response.
+    """Count the keys in a range at an older revision. Return the count, and the keys needed for the response in slices.
 
-    Each step covers a fixed number of index entries instead of matching keys, because any number of the indexed keys
-    may not have existed at that revision.
+    Each step scans a fixed number of index entries. Scanning until a fixed number of keys is found could take
+    arbitrarily long, because many indexed keys may not have existed at that revision.
     """
     start, end = key_range(request.key, request.range_end)
     total, needed, slices = 0, _most_needed(request), list[list[bytes]]()

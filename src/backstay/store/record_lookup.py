@@ -45,7 +45,7 @@ class RecordLookup:
         unavailable or cannot parse a page.
         """
         self._earlier_versions: tuple[native.extension.KeyVersions | None, int] = (None, 0)
-        """The table of key versions taken over from the previous index, and the number of leaf pages that the table covers."""
+        """The previous index's table of key versions, kept for reuse, and the number of leaf pages that it covers."""
         leaves: Iterable[PagePlace] = records.leaf_pages()
         if before is not None and before.pages:
             self._starts, self.pages, leaves = before._starts[:], before.pages[:], new

@@ -76,10 +76,11 @@ class Membership:
 
     @property
     def is_single(self) -> bool:
-        """Whether only one of the current members has started, in which case all entries in its WAL are committed.
+        """Whether only one of the current members has ever started, in which case all entries in its WAL are committed.
+        A member that has been added but never started has no name and no WAL.
 
-        This is based on the member list instead of the Raft configuration, because `etcdutl snapshot restore` keeps the
-        old cluster's Raft configuration. A member without a name has been added but never started, so it has no WAL.
+        The member list is used rather than the Raft configuration, because `etcdutl snapshot restore` leaves the old
+        cluster's Raft configuration in place.
         """
         if not self.members:
             return len(self.voters) == 1
@@ -427,8 +428,8 @@ def _marker(revision: Revision | None) -> bytes:
 
 
 class Superseded:
-    """The total size of the records removed by each compaction. The sizes are estimates because a checkpoint may run
-    during a compaction.
+    """The estimated disk space occupied by compacted records, tracked for each compaction. The sizes are not exact,
+    because a checkpoint may run during a compaction.
     """
 
     def __init__(self) -> None:

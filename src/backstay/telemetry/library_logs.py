@@ -1,8 +1,7 @@
 """Suppresses the log records that urllib3 and botocore emit for backstay's requests.
 
 These libraries log paths, headers and bodies, which can contain webhook URLs, session tokens and plaintext keys sent to
-AWS KMS. An application that embeds backstay may have a handler on the root logger, and it still receives the records
-for its own requests.
+AWS KMS. If backstay is embedded in an application, the records for the application's own requests are not suppressed.
 """
 
 import logging

@@ -57,8 +57,9 @@ def log_request(
 ) -> Iterator[Stopwatch]:
     """Log the request made in the `with` block, including its duration and any error.
 
-    `routine` lists the exception types that are logged as normal responses rather than failures. `quoted` lists the
-    exception types whose messages are safe to log. The messages of backstay's expected errors are always safe to log.
+    Exceptions of the types in `routine` are logged as normal responses rather than failures. Exception messages can
+    contain sensitive data, so they are normally omitted. They are logged for the types in `quoted`, for `OSError` and
+    for backstay's expected errors.
     """
     stopwatch = Stopwatch()
     try:

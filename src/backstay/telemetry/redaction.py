@@ -33,8 +33,8 @@ _PATTERNS = (
 _URL_PATH = rf"(https?://[^\s/,]+/){_IN_URL}+"
 """Matches the path of a URL, which is redacted because a webhook's path acts as its password."""
 _VALUES = r"""(?i)(\b(?:Value:|value:\s?|ETCD_\w+=))(?:\\?"(?:[^"\\]|\\.)*"?|[^\s,]+)"""
-"""Matches values in third-party error messages. The kubelet includes container environment variables, and etcd includes
-its own environment variables and request values.
+"""Matches values that other programs quote in their error messages. The kubelet quotes the environment variables of
+containers, and etcd quotes its own environment variables and the values in requests.
 """
 
 _secrets: set[str] = set()

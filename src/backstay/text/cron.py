@@ -108,9 +108,10 @@ def read_schedule(text: str) -> str:
 
 
 def _with_sunday_as_zero(field: str) -> str:
-    """Rewrite a weekday field without the weekday 7.
+    """Rewrite a cron weekday field so that Sunday is 0 instead of 7.
 
-    A leading `*` is preserved, because it makes cron require both the day and the weekday instead of either.
+    A leading `*` is preserved because it changes the meaning. With it, both the day of the month and the weekday must
+    match; without it, either one may be enough.
     """
     parts = field.split(",")
     leading = [parts.pop(0)] if field[0] in "*?" else []

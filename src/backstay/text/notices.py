@@ -1,8 +1,8 @@
-"""Defines the two kinds of notices in a recovery plan. Warnings are always shown because they could affect the user's
-decision to proceed.
+"""Defines the two kinds of notices in a recovery plan: warnings and routine notices. Warnings are always shown, because
+they could affect the user's decision to proceed.
 
-A notice is a warning unless it is marked as `Routine`. That type information is lost in JSON, so a plan lists routine
-notices in both `notices` and `routine_notices`.
+A notice is a warning unless its type is `Routine`. JSON does not preserve that type, so a serialised plan lists all
+notices in `notices` and repeats the routine ones in `routine_notices`.
 """
 
 from collections.abc import Iterable

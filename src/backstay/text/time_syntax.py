@@ -69,7 +69,9 @@ class Span(NamedTuple):
     begin: datetime
     length: timedelta
     precision: timedelta = timedelta(0)
-    """For an instant given as a time of day, the precision with which it was specified: one minute or one second."""
+    """How precisely the user specified an instant: one minute for `18:00`, or one second for `18:00:06`. This applies
+    only to times of day.
+    """
 
     @property
     def is_day(self) -> bool:
@@ -77,14 +79,14 @@ class Span(NamedTuple):
         return self.length >= timedelta(days=1)
 
     def names(self, time: datetime) -> bool:
-        """Check whether `time` falls within the interval at the specified precision. For example, `02:00` matches a
-        backup taken at 02:00:06 and not the previous night's backup.
+        """Check whether `time` falls within the day, hour, minute or second that the user specified. For example,
+        `02:00` matches a backup taken at 02:00:06, but not the previous night's backup.
         """
         return timedelta(0) <= time - self.begin < (self.length or self.precision)
 
     def admits(self, time: datetime) -> bool:
-        """Check whether a backup taken at `time` may be selected. It may if it falls within the specified interval. If
-        the user specified an instant instead of an interval, earlier backups may be selected too.
+        """Check whether a backup taken at `time` matches the time that the user specified. For an interval, the backup
+        must lie within it. For an instant, any earlier backup also matches.
         """
         return self.names(time) or (not self.length and time <= self.begin)
 

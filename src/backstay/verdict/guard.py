@@ -1,8 +1,8 @@
-"""Safety checks that determine when the operator must confirm by typing a member's name, and the order in which members
-are stopped. `recover` uses them before it replaces data.
+"""Safety checks that `recover` runs before it replaces a member's data. They determine whether the operator must
+confirm by typing a member's name, and in which order the members are stopped.
 
-The checks are independent of the diagnosis. They operate on the members that a plan replaces, regardless of how the
-plan was produced.
+The checks do not depend on the diagnosis. They look only at which members a plan replaces, not at how the plan was
+produced.
 """
 
 from collections.abc import Iterable
@@ -13,11 +13,13 @@ from backstay.verdict.writes import has_open_break, lacks_writes
 
 
 def members_to_confirm(state: ClusterState, replaced: Iterable[MemberState], kept: Members = ()) -> Members:
-    """Return the members whose data may be replaced only after the operator confirms by typing a member's name.
+    """Return the members whose data must not be replaced until the operator confirms by typing a member's name.
 
-    A member in `replaced` requires confirmation in either of these cases:
-    * It is serving requests and is not known to have lost all of its keys.
-    * It has acknowledged writes that are missing from the members whose data is kept (`kept`).
+    `replaced` lists the members whose data the plan replaces, and `kept` lists the members that keep their data.
+    Confirmation is required for a member in either of these cases:
+
+    * It is serving requests, unless it is known to have lost all of its keys.
+    * It has acknowledged writes that the kept members do not have.
     """
     return tuple(
         member
@@ -45,12 +47,11 @@ def lacks_data(member: MemberState) -> bool:
 
 
 def _has_lost_everything(state: ClusterState, member: MemberState) -> bool:
-    """Check whether a member that is serving requests has lost all of its user keys. The member must be empty, and a
-    backup or another member must show that it used to have keys. Being empty is not enough, because a cluster used as a
-    queue can legitimately be empty.
+    """Check whether a serving member has lost all of its user keys. Only then can a serving member be replaced without
+    the operator's confirmation, because it has no data left to lose.
 
-    This is the only case in which such a member can be replaced without the operator's confirmation, because it has no
-    data to lose.
+    An empty member has not necessarily lost anything: a cluster that is used as a queue can legitimately be empty. A
+    backup or another member must therefore show that the member used to have keys.
     """
     alone = (member,)
     is_proven = has_open_break(state, alone) or any(lacks_writes(state, alone, other) for other in state.members)

@@ -1,5 +1,5 @@
-"""Determines how to recover the local member if it cannot simply rejoin the cluster. These rules apply when the backups
-have not been compared.
+"""Determines how to recover the local member if it cannot rejoin the cluster as it is. These rules are based on the
+state of the members, and apply when the backups have not been compared.
 """
 
 from collections.abc import Collection
@@ -11,7 +11,9 @@ from backstay.verdict.writes import have_data, serving_rival
 
 
 class MemberRecovery(Enum):
-    """The next step in recovering a member. The last four values apply when no other member is serving requests."""
+    """The next step in recovering a member. `RESTORE_ONLY_MEMBER` and the values after it apply only when no other
+    member is serving requests.
+    """
 
     CHOOSE_SIDE = auto()
     REVERT_CLUSTER = auto()

@@ -1,7 +1,7 @@
 """Determines which members are serving as one cluster, and which hosts belong to that cluster.
 
-Names, IDs and URLs that etcd derives or sets by default are not evidence of membership. Every restore without flags
-produces the same values, and a wiped member derives its old ID again.
+Matching names, IDs or URLs do not show that two members belong together if etcd chose those values by default. Every
+restore without flags produces the same values, and a member whose disk was wiped gets its old ID again.
 """
 
 from collections.abc import Callable, Iterable
@@ -39,9 +39,7 @@ def serve_together(one: MemberState, other: MemberState) -> bool:
 
 
 def serving_without(member: MemberState, members: Iterable[MemberState]) -> Members:
-    """Return the members that are serving requests separately from `member`. If `member` is serving requests too, the
-    other members of its cluster are excluded.
-    """
+    """Return the other members that are serving requests, excluding any that serve in the same cluster as `member`."""
     others = (other for other in members if other is not member and other.serves)
     return tuple(other for other in others if not (member.serves and serve_together(member, other)))
 
@@ -57,8 +55,8 @@ def with_equal_data(state: ClusterState, cluster: Members) -> list[Members]:
 
 
 def members_with(state: ClusterState, source: Source) -> Members:
-    """Return the members that have the same data as `source`, either because they serve it in the same cluster or
-    because their files match it.
+    """Return the members that have the same data as `source`. A member qualifies if it serves that data as part of the
+    same cluster, or if its files match the source.
     """
     groups = (group for cluster in serving_clusters(state.members) for group in with_equal_data(state, cluster))
     together = next((group for group in groups if source.is_own and state.member_on(source.host) in group), ())
@@ -78,8 +76,9 @@ def have_equal_hashes(one: MemberState, other: MemberState) -> bool | None:
     """Check whether two members have the same data by comparing their HashKV values. Return None if the hashes are not
     comparable.
 
-    All members are queried at the same revision, so a member that reports a different revision is missing writes.
-    HashKV also covers old values, so hashes are not comparable between members at different compact revisions.
+    All members are asked for the hash at the same revision. If they respond with different revisions, one of them is
+    missing writes, so the result is False. Hashes with different compact revisions are not comparable, because HashKV
+    also covers old values.
     """
     if one.hash is None or other.hash is None:
         return None
@@ -95,7 +94,8 @@ def is_majority(group: Members) -> bool:
 
 
 def can_be_joined(group: Members) -> bool:
-    """Check whether the cluster's member list has the peer URLs on which these members actually listen.
+    """Check whether a new member could join these members. This requires the member list to contain the peer URLs on
+    which they actually listen.
 
     A restore without flags registers its member at localhost, where a joining member could never reach it.
     """
@@ -104,10 +104,10 @@ def can_be_joined(group: Members) -> bool:
 
 
 def find_stranger(state: ClusterState, first: MemberState, source: Source | None) -> MemberState | None:
-    """Return a member that has data from a different cluster, or None if there is no such member. The expected cluster
-    is the one to which the member `first` and the recovery source belong.
+    """Return a member whose data belongs to a different cluster than the member `first` and the recovery source, or
+    None if there is no such member.
 
-    This protects the data on a host that the operator specified by mistake.
+    This prevents data loss if the operator specifies the wrong host by mistake.
     """
     addresses = {member.host: _addresses(member.lists, member.peer_urls) for member in state.members}
     ours = addresses[first.host] | _addresses(source.members if source else ())
@@ -141,10 +141,10 @@ def _addresses(members: Iterable[Member], own: Iterable[str] = ()) -> set[str]:
 
 
 def _was_restored_from(state: ClusterState, member: MemberState, first: MemberState) -> bool:
-    """Check whether `member` was restored from the data of the member `first`.
+    """Check whether `member` was restored without flags from the data of the member `first`.
 
-    After a restore without flags, the member list contains only the default peer URL. Comparing the data is then the
-    only way to tell which cluster the member came from.
+    After such a restore, the member list contains only etcd's default peer URL. Comparing the data is then the only way
+    to tell which cluster the member came from.
     """
     theirs, ours = state.data_of(member), state.data_of(first)
     if _addresses(member.lists) or theirs is None or theirs.state is None or ours is None or ours.state is None:

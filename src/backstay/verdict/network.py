@@ -13,13 +13,13 @@ from backstay.verdict.writes import lacks_writes
 
 
 def cut_off_members(state: ClusterState, groups: list[Members]) -> Members:
-    """Return the members that are not serving requests only because they cannot reach the others. `groups` contains the
-    members that are currently serving.
+    """Return the members whose only problem is that they cannot reach the others. `groups` contains the members that
+    are currently serving.
 
-    A member is included only if restoring connectivity would produce a single working cluster. It must therefore be in
-    the member list of a serving majority, or form a majority with other disconnected members.
+    A member that is not serving qualifies only if restoring connectivity would produce a single working cluster. It
+    must either be in the member list of a serving majority, or form a majority with other disconnected members.
 
-    If no member qualifies, return the serving members that cannot reach each other.
+    If there is no such member, return any serving members that cannot reach each other.
     """
     waiting = [member for member in state.members if not member.serves and _runs_with_valid_data(state, member)]
     if not groups:
@@ -35,11 +35,11 @@ def cut_off_members(state: ClusterState, groups: list[Members]) -> Members:
 
 
 def _with_list(member: MemberState, observer: MemberState) -> MemberState:
-    """Fill in the cluster ID and member list of a member that responds but does not reveal its list. The values are
-    copied from `observer`, on the assumption that this is the member that `observer` lists at the same address.
+    """Fill in the cluster ID and member list of a member that is running but did not return them. They are copied from
+    the member `observer`, on the assumption that both belong to the same cluster.
 
-    With authentication enabled, etcd returns the member list only after a login, which requires quorum. The list can
-    therefore be unavailable, and that alone must not trigger a recovery.
+    With authentication enabled, reading the member list requires a login, and a login requires quorum. A missing list
+    alone must therefore not trigger a recovery.
     """
     is_withheld = member.keeps_running and not (member.is_examined or member.lists or member.cluster_id)
     return replace(member, cluster_id=observer.cluster_id, lists=observer.lists) if is_withheld else member
@@ -51,8 +51,8 @@ def _runs_with_valid_data(state: ClusterState, member: MemberState) -> bool:
         return False
     if _has_blocked_link(state, member):
         return True
-    # Even if no connection attempt has failed, the network may be dropping large packets, or blocking pods but not
-    # their hosts.
+    # The network can be at fault even though no connection attempt has failed. It may drop large packets, or block
+    # traffic between pods but not between their hosts.
     data = state.data_of(member)
     return member.keeps_running and (not state.has_all_sources or (data is not None and data.is_complete))
 
@@ -79,8 +79,8 @@ def _has_blocked_link(state: ClusterState, member: MemberState) -> bool:
 
 
 def _would_serve_its_data(state: ClusterState, cluster: Members) -> bool:
-    """Check whether these members can elect a leader. Return False if wiped members could form a majority on their own
-    while another member still has data.
+    """Check whether these members could elect a leader that has the cluster's data. They must form a majority. The
+    check also fails if wiped members form a majority on their own while another member still has data.
     """
     if len(cluster) < 2 or not is_majority(cluster):
         return False
@@ -97,8 +97,8 @@ def _list_each_other(member: MemberState, other: MemberState) -> bool:
 
 
 def _with_blocked_links(groups: list[Members]) -> Members:
-    """Return the members that serve the same data but cannot reach each other. They keep working through the leader,
-    but only until the leader fails.
+    """Return the members that serve the same data but cannot reach each other. They keep working because they can still
+    reach the leader, but they will stop if the leader fails.
     """
     serving = groups[0] if len(groups) == 1 else ()
     hosts = {member.host for member in serving}

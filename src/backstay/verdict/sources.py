@@ -14,10 +14,10 @@ from backstay.verdict.state import FIRST_REVISION, ClusterState, Data, EntryId, 
 
 
 def usable_sources(state: ClusterState) -> list[Source]:
-    """Return the readable sources that are candidates for a recovery.
+    """Return the readable sources that the cluster could be recovered from, in order of preference.
 
-    Among sources with the same data, data that is being served is preferred, then the source that `_preference` ranks
-    highest, then a member whose files are not corrupt.
+    The order decides between sources that have the same data. Data that a member is serving comes first. The remaining
+    order is determined by `_preference`, and then by whether the member's files on that host are corrupt.
     """
     served = {member.host for member in state.members if member.serves}
     usable = [source for source in state.sources if source.state is not None and not _is_given_up(source, state)]
@@ -34,8 +34,8 @@ def best_sources(state: ClusterState) -> list[Source]:
 
 
 def unread_sources(state: ClusterState, best: Sequence[Source]) -> list[Source]:
-    """Return the recovery sources that need a private key to be read and may be better than the best readable sources
-    (`best`). Those on the same host as the first source in `best` come first.
+    """Return the encrypted sources that cannot be read without a private key, but may have better data than the best
+    readable sources (`best`). Sources on the same host as the first readable source are listed first.
     """
     first = next(iter(best), None)
     unread = [source for source in state.sources if source.state is None and source.is_locked]
@@ -44,11 +44,11 @@ def unread_sources(state: ClusterState, best: Sequence[Source]) -> list[Source]:
 
 
 def has_overruled(later: Source, cut_off: Source) -> bool:
-    """Check whether `cut_off` differs from `later` only by uncommitted entries that Raft has discarded.
+    """Check whether Raft has discarded all entries that the source `cut_off` has and the source `later` does not.
 
-    A partitioned leader keeps appending entries that are never committed or acknowledged to clients. The other members
-    elect a leader in a later term, whose entries replace them. Terms restart after a recovery or a wiped disk, so they
-    cannot be compared in those cases.
+    A leader that is partitioned from the cluster keeps appending entries, but they are never committed or acknowledged
+    to clients. The other members elect a new leader in a later term, and its entries replace them. The check does not
+    apply across a recovery or a disk wipe, because terms then start again from the beginning.
     """
     if later.log is None or cut_off.log is None or later.state is None or cut_off.state is None:
         return False
@@ -64,14 +64,15 @@ def has_overruled(later: Source, cut_off: Source) -> bool:
 
 
 def replaces_salvage(state: ClusterState, whole: Source, salvage: Source) -> bool:
-    """Check whether the complete source `whole` contains every write in the data salvaged from a member.
+    """Check whether a complete source (`whole`) contains every write in the data that was salvaged from a corrupt
+    member.
 
-    A salvage estimates some revisions, so the WALs are compared instead. All entries of a Raft term come from the same
-    leader, so if both WALs end in the same term, the longer one contains the shorter one. A wiped cluster can reach the
-    same term, so `whole` must also contain the salvaged keys.
+    Revisions in salvaged data may be estimates, so the two WALs are compared instead. If they end in the same Raft
+    term, their entries come from the same leader, and the longer WAL contains the shorter one. The complete source must
+    also contain the salvaged keys, because a wiped cluster can reach the same term.
 
-    The exception is a data directory that backstay has moved aside. The member's current WAL does not cover that
-    directory, so revisions are compared.
+    If the data was salvaged from a directory that backstay has moved aside, the member's current WAL does not apply to
+    it. In that case, revisions are compared.
     """
     if whole.state is None or salvage.state is None or whole.log is None:
         return False
@@ -89,8 +90,9 @@ def _is_given_up(source: Source, state: ClusterState) -> bool:
     """Check whether `source` can be ruled out for the recovery. Typical reasons are:
 
     * Another source supersedes it.
-    * It is empty or a reinstalled cluster, and the operator did not intend that.
-    * The operator has rejected it.
+    * It is empty, and the operator has not confirmed that this is intended.
+    * It is a freshly installed cluster that replaced an earlier one.
+    * The operator has decided to discard its data.
     """
     assert source.state is not None
     members = [other for other in state.sources if other.is_own and other.state is not None]
@@ -102,8 +104,8 @@ def _is_given_up(source: Source, state: ClusterState) -> bool:
         return True
     if source.is_own:
         return any(has_overruled(other, source) for other in members)
-    # This data directory was moved aside, but it may still be needed. If the recovered member's data could only be
-    # salvaged in part, the directory may contain data that the salvage is missing.
+    # A recovery moved this data directory aside. Rule it out only if the recovered member's data is fully readable,
+    # because the directory may contain data that a partial salvage is missing.
     if source.is_set_aside:
         whole = (other for other in members if other.state and not (other.is_replaced or other.state.is_partial))
         recoveries = (one for other in whole for one in other.fingerprint.recoveries)
@@ -116,8 +118,8 @@ def _may_add_to(unread: Source, best: Source, state: ClusterState) -> bool:
     """Check whether an encrypted source may contain writes that are missing from the best source. The encrypted source
     (`unread`) cannot be read without a private key.
     """
-    # If the unreadable source is a backup plus a member's WAL, check whether that WAL extends further than the WAL on
-    # the host of `best`.
+    # An encrypted backup that is combined with a member's WAL can add writes only if that WAL is ahead of the WAL on
+    # the best source's host.
     if unread.log is not None:
         return unread.log.last > state.member_on(best.host).log.last
     # If `best` has a complete WAL, it already contains every write that is in the change archive.
@@ -135,8 +137,8 @@ def _preference(source: Source) -> tuple[bool, bool, EntryId]:
 
 
 def _up_to(state: Fingerprint, revision: int) -> Fingerprint:
-    """Return an approximation of the fingerprint (the revisions and hashes of the data) at an earlier `revision`. It is
-    built by dropping the later records from `state`.
+    """Approximate what a fingerprint (a summary of the revisions and hashes of the data) was at an earlier `revision`,
+    by dropping its later records.
     """
     old = state.records
     assert old is not None

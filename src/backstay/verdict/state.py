@@ -64,22 +64,22 @@ class RaftLog(NamedTuple):
 
     last: EntryId = NO_ENTRY
     uncommitted: int = 0
-    """The number of trailing entries that are not marked as committed or applied. Both markers are written late, so
-    these entries may already have been acknowledged.
+    """The number of entries at the end of the WAL that are not recorded as committed or applied. etcd records both with
+    a delay, so these entries may nevertheless have been acknowledged to clients.
     """
     has_its_end: bool = False
     """Whether `last` is known to be the last entry that etcd wrote. It may not be, because operators sometimes delete
     or truncate WAL files to free disk space.
     """
     lacks_preallocation: bool = False
-    """Whether the WAL file ends immediately after its last record. etcd preallocates every WAL file except the first
-    one after a restore.
+    """Whether the WAL file has no preallocated space after its last record. This is unusual, because etcd preallocates
+    every WAL file except the first one after a restore.
     """
 
 
 class BlockedLink(NamedTuple):
-    """A failed connection to the member on `host`, even though that member is present. `why` contains the operating
-    system's error message.
+    """A failed connection attempt to the member on `host`, which is known to be there. `why` is the operating system's
+    error message.
     """
 
     host: str
@@ -121,8 +121,8 @@ class MemberState:
     log: RaftLog = RaftLog()  # noqa: RUF009 - immutable
     hash: DataHash | None = None
     open_break: str = ""
-    """Evidence of data loss that no operator has acknowledged yet: the data that the member serves does not follow on
-    from the backups taken on its host. Empty if there is no such evidence.
+    """A description of suspected data loss that no operator has acknowledged yet, or empty if there is none. Data loss
+    is suspected if the member's data does not follow on from the backups taken on its host.
     """
     obstacle: str = ""
     """The reason why the member cannot start or connect, if the cause is not its data."""
@@ -195,7 +195,7 @@ class Source:
     values: array[int] | None = None
     """A hash of each key and its value. These hashes are only computed when the operator has to choose between sources."""
 
-    # Where the source comes from. All of these flags are false for an ordinary backup or a file.
+    # The kind of source. The following four flags are all false for an ordinary backup or a file.
     is_own: bool = False
     """Whether the source is the current data directory of the host's member."""
     is_set_aside: bool = False
@@ -217,16 +217,16 @@ class Source:
     is_replaced: bool = False
     """Whether this source's data is contained in another source on the same host."""
     agreeing: tuple[str, ...] = ()
-    """The hosts whose members have the same history as this source, as confirmed by comparing their HashKV or their
-    fingerprints (hashes of records and keys).
+    """The hosts whose members are confirmed to have the same history as this source. The comparison uses either HashKV
+    or hashes of the individual records and keys.
     """
     disagreeing: tuple[str, ...] = ()
     """The hosts whose members are confirmed to have a different history from this source."""
 
     @classmethod
     def of_member(cls, host: str, fingerprint: Fingerprint) -> Source:
-        """Create a source that represents a member's data, so that the data can be compared with other sources. Use
-        this when the caller cannot recover the cluster from that data.
+        """Wrap a member's data as a source, only so that it can be compared with other sources. Use this when the
+        caller cannot actually recover the cluster from that data.
         """
         return cls(host=host, name=f"the data on {host}", state=KnownState(fingerprint=fingerprint), is_own=True)
 
@@ -287,8 +287,8 @@ class ClusterState:
     def is_reinstallation(self, source: Source) -> bool:
         """Check whether `source` is a freshly installed cluster that has replaced an earlier one.
 
-        Having no workloads is not enough: another source must contain the earlier cluster. If there is no other source,
-        even a cluster without workloads is worth recovering.
+        This is the case only if the cluster has no workloads and another source contains the earlier cluster's data.
+        Without such a source, even a cluster that has no workloads is worth recovering.
         """
         if not source.is_fresh or source.state is None:
             return False

@@ -1,18 +1,17 @@
 """The decision table for diagnosing a cluster. The first matching row determines the result.
 
-1  an earlier operation is unfinished                      Finish
-2  a member cannot start or connect, for a reason other    Repair, or Reconnect if the network is the only problem
-   than its data
-3  members are serving, but their data differs, there is   Choose, unless only one source contains user data, in
-   an unacknowledged history break, or another member      which case that source is used
-   has writes that they are missing
-4  a majority serves the same history, but another         Join, or Start if the member's host is unreachable
-   member does not
-5  there is no quorum and a member is unaccounted for      Start
-6  there is no quorum                                      Bootstrap from the best source
-7  all members serve the same data, but clients cannot     Refusing
-   use them
-8  otherwise                                               Healthy
+1. An earlier operation is unfinished: resume it or roll it back (`Finish`).
+2. A member cannot start or connect, for a reason other than its data: fix the problem (`Repair`), or restore
+   connectivity if the network is the only problem (`Reconnect`).
+3. Members are serving, but their data differs, they are missing another member's writes, or there is unacknowledged
+   evidence of data loss (a history break): let the operator choose a source (`Choose`). If only one source contains
+   user data, use that source.
+4. A majority serves the same history, but another member does not: rejoin that member (`Join`). If its host is
+   unreachable, the operator must start the member or declare it lost (`Start`).
+5. There is no quorum and a member is unaccounted for: the operator must start the member or declare it lost (`Start`).
+6. There is no quorum: rebuild the cluster from the best source (`Bootstrap`).
+7. All members serve the same data, but clients cannot use them: report those members (`Refusing`).
+8. Otherwise, the cluster is healthy (`Healthy`).
 """
 
 from dataclasses import dataclass
@@ -61,22 +60,22 @@ NO_REQUEST = Request()
 
 
 def decide(state: ClusterState, request: Request = NO_REQUEST) -> Verdict:
-    """Diagnose the cluster in `state` and determine which members must change. The first matching row of the decision
-    table determines the result.
+    """Diagnose the cluster in `state` and determine which members must change, using the decision table in the module
+    docstring.
 
-    An unfinished recovery (`Finish`) or a member that may be repairable (`Repair`) takes precedence. Next, if `request`
-    specifies a source, the result is the smallest change that gives all members that source's data.
+    Finishing an interrupted recovery and repairing a member take precedence over everything else. Next, if the operator
+    has requested a source, the result is the smallest change that gives all members that source's data.
 
-    In every other case, the result preserves all acknowledged writes that are visible in `state`. If that is
-    impossible, the result is `Choose`, which leaves the decision to the operator.
+    Otherwise, the result preserves every acknowledged write that has been observed. If that is impossible, the decision
+    is left to the operator (`Choose`).
     """
     groups = _serving_groups(state)
     if begun := tuple(one for one in state.members if one.unfinished in (Unfinished.RECOVERY, Unfinished.ROLLBACK)):
         return Finish(begun)
     if blocked := tuple(member for member in state.members if _may_be_repaired(state, member, groups)):
         return Repair(blocked)
-    # The operator has specified which source to restore, so skip the check for cut-off members below. A later safety
-    # check tests connectivity.
+    # If the operator has specified a source, do not check for disconnected members here. A later safety check tests
+    # connectivity.
     if request.source is not None:
         return _take(state, request, request.source)
     if cut_off := cut_off_members(state, groups):
@@ -92,11 +91,11 @@ def decide(state: ClusterState, request: Request = NO_REQUEST) -> Verdict:
 
 
 def _has_better_source(state: ClusterState) -> bool:
-    """Check whether one of the best recovery sources has, or may have, data that the running cluster is missing.
-    Sources that cannot be read without a private key count only if there is no readable source.
+    """Check whether one of the best recovery sources may have data that the running cluster is missing. Encrypted
+    sources that need a private key are considered only if no source is readable.
 
-    This matters even if the cluster works. An operator who asks to recover it may want to get deleted data back, or to
-    restore a file that contains more data.
+    This matters even for a healthy cluster, because the operator may have requested a recovery to get deleted data back
+    or to restore a file that contains more data.
     """
     if not state.has_all_sources:
         return False
@@ -137,11 +136,11 @@ def _find_conflict(state: ClusterState, groups: list[Members]) -> tuple[Conflict
 
 
 def _is_beside_emptied_members(groups: list[Members]) -> bool:
-    """Check whether the first group has several members and a majority, while the other groups have never received a
-    write.
+    """Check whether the first group is a majority of at least two members, and the members of the other groups have
+    never received a write.
 
-    The other members can then join the majority without losing data. The groups are therefore not in conflict, even if
-    the majority has no keys either.
+    Those members can join the majority without losing data. The groups are therefore not in conflict, even if the
+    majority has no keys either.
     """
     first, *others = groups
     are_unwritten = all(member.revision == FIRST_REVISION for group in others for member in group)
@@ -164,8 +163,8 @@ def _take_best_source(state: ClusterState, request: Request, conflict: Conflict,
     choice loses some writes, so the operator must decide.
     """
     best = _with_differing_members(state, best_sources(state))
-    # A large drop in the number of keys only suggests data loss. During an outage, that alone is no reason to make the
-    # operator choose a source.
+    # Do not make the operator choose between sources during an outage only because the number of keys has dropped
+    # sharply. Such a drop suggests data loss, but is not conclusive.
     if best and _group_serving(state, best[0]) is None:
         best = best[: len(without_suspicions([source.state for source in best if source.state is not None]))]
     served = _group_serving(state, best[0]) if len(best) == 1 else None
@@ -182,11 +181,12 @@ def _take_best_source(state: ClusterState, request: Request, conflict: Conflict,
 
 
 def _with_differing_members(state: ClusterState, best: list[Source]) -> list[Source]:
-    """Return the recovery sources to choose from, starting with those in `best`.
+    """Return the recovery sources to choose from: the sources in `best`, plus one for each group of running members
+    that has diverged.
 
-    The members of a running cluster can have different data at the same revision, for example after a memory fault. The
-    revision does not show which data is correct, so each group of members that agree is offered as a source. Groups
-    that are already represented in `best` or have no data are skipped.
+    Members can have different data at the same revision, for example after a memory fault. The revision then does not
+    show which data is correct, so each variant is offered. A group is skipped if it has no data or its data is already
+    in `best`.
     """
     clusters = (with_equal_data(state, cluster) for cluster in serving_clusters(state.members))
     split = (groups for groups in clusters if len(groups) > 1)
@@ -196,10 +196,10 @@ def _with_differing_members(state: ClusterState, best: list[Source]) -> list[Sou
 
 
 def _without_backups(state: ClusterState, conflict: Conflict, members: Members, best: list[Source]) -> Verdict:
-    """Decide what to do when it is unclear which data is correct and the backups have not been read, as in `doctor`.
+    """Decide what to do about conflicting data when the backups have not been read, as in `doctor`.
 
-    Without the backups, the best available choice is the member with the most up-to-date WAL. `recover` later compares
-    the sources on that member's host.
+    If a member is serving data, the operator must choose. Otherwise, the member with the most up-to-date WAL is
+    normally selected, and `recover` later compares the sources on that member's host.
     """
     if any(member.serves and not state.is_empty(member) for member in state.members):
         return Choose(conflict, tuple(best), members)
@@ -209,15 +209,16 @@ def _without_backups(state: ClusterState, conflict: Conflict, members: Members, 
         newest_log(whole) or newest_log(one for one in examined if not state.is_empty(one)) or newest_log(examined)
     )
     if founder is None or any(member.revision > founder.revision for member in whole):
-        # The member with the longest WAL is missing revisions that another member has, so the histories have diverged.
+        # No member could be chosen, or the member with the longest WAL has a lower revision than another member. A
+        # lower revision means that their histories have diverged, so the operator must choose.
         return Choose(conflict, tuple(best), tuple(whole))
     return Bootstrap(founder)
 
 
 def _take(state: ClusterState, request: Request, source: Source) -> Verdict:
-    """Return the smallest change that gives all members the data in `source`.
+    """Decide how to give all members the data in `source` with the least disruption.
 
-    If a cluster is already serving that data and can accept new members, the other members join it. Otherwise a new
+    If a running cluster already has that data and can accept new members, the other members join it. Otherwise, a new
     cluster is bootstrapped from the source.
     """
     group, founder = _group_serving(state, source), state.member_on(source.host)
@@ -233,8 +234,10 @@ def _take(state: ClusterState, request: Request, source: Source) -> Verdict:
 
 
 def _keep(state: ClusterState, request: Request, group: Members) -> Verdict:
-    """Return the diagnosis for a cluster in which the members in `group` keep serving (rows 4, 7 and 8 of the decision
-    table). The other members can rejoin without a backup or a private key.
+    """Decide what to do when the members in `group` will keep running with their current data. The other members can
+    rejoin them without a backup or a private key.
+
+    This implements rows 4, 7 and 8 of the decision table.
     """
     outside = [member for member in state.members if member not in group]
     joining = tuple(member for member in outside if member.is_examined)
@@ -246,8 +249,8 @@ def _keep(state: ClusterState, request: Request, group: Members) -> Verdict:
         return Stranger(stranger)
     unexamined = [member for member in outside if not member.is_examined]
     gone = tuple(member for member in unexamined if member.status is Status.SILENT and member.name in request.gone)
-    # A missing learner is normally ignored, because it does not vote and the cluster is healthy without it. It does
-    # matter if a member has to join: that member is added as a learner, and etcd allows only one learner at a time.
+    # The cluster is healthy without its learner, because learners do not vote. A missing learner therefore matters only
+    # if another member has to join: new members join as learners, and etcd allows only one learner at a time.
     missing = tuple(member for member in unexamined if member not in gone and (joining or not member.is_learner))
     verdict: SettledVerdict = Healthy(tuple(unread_sources(state, best_sources(state))))
     if joining or gone:
@@ -258,12 +261,12 @@ def _keep(state: ClusterState, request: Request, group: Members) -> Verdict:
 
 
 def _account_for_members(state: ClusterState, request: Request, verdict: Verdict) -> Verdict:
-    """Check that all members are accounted for before a new cluster is bootstrapped (row 5 of the decision table).
-    Return `Start` with the members that must be located first, or `verdict` if there are none.
+    """Check that all voting members are accounted for before a new cluster is bootstrapped (row 5 of the decision
+    table). If any must be located first, return a `Start` that lists them. Otherwise, return `verdict` unchanged.
 
-    A running member must be located because it could continue the old cluster. Unreachable members must be located only
-    if the examined members are not a majority. In that case, the unreachable members could have acknowledged writes
-    that no other member has, and could elect their own leader.
+    A member that is running but has not been examined must always be located, because it could keep the old cluster
+    alive. Unreachable members matter only if the examined members do not form a majority. The unreachable members could
+    then elect their own leader, or hold acknowledged writes that no other member has.
     """
     if isinstance(verdict, Start):
         return verdict

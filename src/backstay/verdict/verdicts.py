@@ -1,5 +1,5 @@
-"""The diagnoses that `decide` can return. Each identifies the members that must change, which are not necessarily the
-members that report errors.
+"""The diagnoses that `decide` can return. Each diagnosis identifies the members that need to be changed. These are not
+always the members that report errors.
 """
 
 from dataclasses import dataclass
@@ -19,8 +19,8 @@ class Finish:
 
 @dataclass(frozen=True, slots=True)
 class Repair:
-    """The recommendation to repair `members` and keep their data, by fixing the problems that prevent them from
-    starting or connecting.
+    """The diagnosis that `members` can be repaired without replacing their data. The problems that prevent them from
+    starting or connecting must be fixed.
     """
 
     members: Members
@@ -47,8 +47,8 @@ class Conflict(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Choose:
-    """A verdict that the operator must choose one of `sources`. If a source's `state` is None, a private key is needed
-    to read that source. `members` lists the members involved in the conflict.
+    """The diagnosis that the operator must choose which of `sources` to recover from. `members` lists the members
+    involved in the conflict. A source whose `state` is None cannot be read without a private key.
     """
 
     conflict: Conflict
@@ -72,11 +72,12 @@ class Join:
 
 @dataclass(frozen=True, slots=True)
 class Bootstrap:
-    """A decision to rebuild the cluster. All members are stopped, one member (`founder`) creates a new cluster from
-    `source`, and the others join it.
+    """The diagnosis that the cluster must be rebuilt. All members are stopped, one member (`founder`) bootstraps a new
+    cluster from `source`, and the others join it.
 
-    `source` is None if the sources have not been compared. If a member has more recent data than the source, `newer` is
-    that member, and the operator must confirm that its data will be discarded.
+    * `source` is None if the available recovery sources have not been compared.
+    * `newer` is a member that has more recent data than the source, if there is one. The operator must confirm that
+      this member's data will be discarded.
     """
 
     founder: MemberState
@@ -96,8 +97,8 @@ class Start:
 
 @dataclass(frozen=True, slots=True)
 class NeedsKey:
-    """The result when a source that may have the best data (`locked`) cannot be read without a private key. An operator
-    who does not have the key can choose one of the `others` instead.
+    """The diagnosis that a private key is needed to read the recovery source `locked`, which may have the best data. An
+    operator who does not have the key can choose one of the sources in `others` instead.
     """
 
     locked: Source
@@ -143,7 +144,9 @@ reports unhandled cases.
 
 
 def if_missing_are_gone(verdict: Verdict) -> SettledVerdict:
-    """Return the diagnosis that applies if the missing members are assumed to be permanently lost. Use this only if the
-    caller accounts for those members in another way, for example by asking for confirmation on each host.
+    """Return the diagnosis that applies if the missing members are permanently lost.
+
+    The caller must account for those members in some other way, for example by asking the operator to confirm on each
+    host.
     """
     return verdict.otherwise if isinstance(verdict, Start) else verdict

@@ -1,9 +1,9 @@
-"""Detects acknowledged writes that would be lost. A cluster that is serving requests is compared with the other members
-and with the backups. A recovery source is compared with the other members.
+"""Detects acknowledged writes that a recovery would lose. It compares a running cluster with the remaining members and
+the backups, and it compares a recovery source with the other members.
 
-Raft decides which log is more recent from the last entry of each, which works only if the logs share a history. A wiped
-member breaks this assumption because it starts a new log under its old ID. Logs are therefore not compared if there is
-evidence that their histories differ.
+Raft determines which of two logs is more recent from their last entries. That only works if the logs share a history,
+which is not true of a wiped member, because it starts a new log under its old ID. Logs are therefore not compared if
+there is evidence that their histories differ.
 """
 
 from collections.abc import Iterable
@@ -20,14 +20,11 @@ from backstay.verdict.verdicts import Members
 
 
 def lacks_writes(state: ClusterState, serving: Members, other: MemberState) -> bool:
-    """Check whether the member `other` has acknowledged any user writes that the `serving` members do not have. Return
-    False if there is no evidence of such writes.
+    """Check whether the member `other` has acknowledged user writes that are missing from the running cluster (the
+    members in `serving`). Return False if there is no evidence of such writes.
 
-    The strongest available evidence is used, in this order:
-
-    * the members' hashes at the same revision
-    * the records and keys on both sides
-    * the last WAL entries
+    The check prefers to compare the members' hashes at the same revision. If there are no comparable hashes, it
+    compares their records and keys and, as a last resort, their last WAL entries.
     """
     if other in serving or has_voted_for(other, serving[0]) or state.is_empty(other):
         return False
@@ -46,10 +43,9 @@ def lacks_writes(state: ClusterState, serving: Members, other: MemberState) -> b
     relation = compare(ours.fingerprint, theirs.fingerprint)
     if relation.contains or has_overruled(ours, theirs):
         return False
-    # A compaction may have removed the records that would show a common history. In that case, trust the serving
-    # members if their revision is at least as high as the other member's. The exception is when the other member has a
-    # later Raft term. The serving members may then have been wiped, because a wiped cluster quickly reaches a high
-    # revision but not a high term.
+    # A compaction may have removed the records needed to show that both sides share a history. The running cluster is
+    # then trusted if it is not behind the other member in either revision or Raft term. The revision alone is not
+    # enough, because a wiped cluster quickly reaches a high revision but not a high term.
     is_unproven = relation is Relation.UNKNOWN and ours.fingerprint.revision >= theirs.fingerprint.revision
     if is_unproven and not _has_later_term(other, serving):
         return False
@@ -57,11 +53,11 @@ def lacks_writes(state: ClusterState, serving: Members, other: MemberState) -> b
 
 
 def serving_rival(state: ClusterState, member: MemberState) -> MemberState | None:
-    """Find another running cluster whose data the operator may prefer. Return a member of the largest cluster that is
-    serving requests without `member`.
+    """Return a member of the largest running cluster that does not include `member`. The operator may prefer that
+    cluster's data.
 
-    Return None if there is no such cluster. Also return None if the only such clusters are single-member clusters
-    started by hosts that had lost their data.
+    Return None if there is no other running cluster, or if all of them are single-member clusters that were started by
+    hosts that had lost their data.
     """
     others = serving_without(member, state.members)
     if all(other.open_break and len(other.lists) == 1 for other in others):
@@ -70,28 +66,29 @@ def serving_rival(state: ClusterState, member: MemberState) -> MemberState | Non
 
 
 def have_data(members: Members) -> bool:
-    """Check whether all `members` report a revision that shows at least one write. A member without any writes may have
-    been wiped, so backstay must not recommend joining it.
+    """Check whether every member in `members` has had at least one write, judging by its revision. A member without any
+    writes may have been wiped, so backstay must not recommend joining it.
     """
     return all(member.revision > FIRST_REVISION for member in members)
 
 
 def has_voted_for(member: MemberState, serving: MemberState) -> bool:
-    """Check whether the operator has agreed to discard the data of `member` in favour of a recovered cluster, and
-    whether the running member `serving` belongs to that cluster.
+    """Check whether the operator has agreed to replace the data of `member` with the data of the cluster that the
+    member `serving` belongs to. That cluster must be the result of a recovery.
 
-    The cluster ID cannot show this, because a recovered cluster may keep the old ID to lock out the old members. Member
-    IDs are compared instead, because all members of a recovered cluster have new ones.
+    A recovered cluster is recognised by its member IDs, which are all new. Its cluster ID cannot be used for this,
+    because it may keep the old ID to lock out the old members.
     """
     old = {member.id, *(listed.id for listed in member.lists)}
     return member.has_voted and old.isdisjoint(listed.id for listed in serving.lists)
 
 
 def has_open_break(state: ClusterState, serving: Members) -> bool:
-    """Check for an unacknowledged data loss: a backup contains data that the members now serving requests have lost.
+    """Check whether the running cluster has lost data that is in a backup, and the operator has not yet acknowledged
+    the loss.
 
-    The disappearance of many keys is not enough as long as any keys remain. It only suggests data loss, because a
-    drained queue looks the same.
+    A large drop in the number of keys is not treated as data loss unless no keys remain, because draining a queue has
+    the same effect.
     """
     if any(member.open_break for member in serving):
         return True
@@ -105,10 +102,10 @@ def has_open_break(state: ClusterState, serving: Members) -> bool:
 
 
 def _proves_break(backup: Source, served: Source, max_key_loss: float) -> bool:
-    """Check whether `backup` shows that the running cluster (`served`) has lost data. This is the case if the cluster's
-    revision history does not follow on from the backup, or if the cluster has lost all of its keys.
+    """Check whether `backup` shows that the running cluster (`served`) has lost data. The evidence is either a revision
+    history that does not continue from the backup, or the loss of all keys.
 
-    An arbitrary file found on a host could belong to any cluster, so it is only treated as evidence if the running
+    A stray file found on a host could belong to any cluster, so such a file is only treated as evidence if the running
     cluster has no keys.
     """
     assert backup.state is not None
@@ -123,10 +120,10 @@ def _proves_break(backup: Source, served: Source, max_key_loss: float) -> bool:
 
 
 def _is_log_ahead(other: MemberState, serving: Members) -> bool:
-    """Check whether the WAL of `other` is ahead of the WALs of the members that are serving requests.
+    """Check whether the WAL of the member `other` is ahead of the running cluster's WALs.
 
-    If it is, their histories must have diverged, because a working cluster has every committed entry and the latest
-    term of its own history.
+    A working cluster has every committed entry and the latest term, so a member can only be ahead of it if their
+    histories have diverged.
     """
     if (end := _end_of_log(other, serving)) is None:
         return False
@@ -135,12 +132,12 @@ def _is_log_ahead(other: MemberState, serving: Members) -> bool:
 
 
 def is_tail_overruled(other: MemberState, serving: Members) -> bool:
-    """Check whether the WAL entries of the member `other` that are not marked as committed have been superseded by a
-    later Raft leader.
+    """Check whether the uncommitted entries at the end of the WAL of the member `other` can be ignored because the
+    running cluster has moved on to a later Raft term.
 
-    etcd responds to a client before it persists the commit marker. The last write on a crashed member may therefore
-    have been acknowledged, and it must normally be treated like any other write. A leader in a later term settles the
-    question, because Raft never elects a leader that is missing an acknowledged entry.
+    Such entries normally cannot be ignored. etcd responds to a client before it records the commit on disk, so the last
+    write on a crashed member may have been acknowledged. However, Raft never elects a leader that is missing an
+    acknowledged entry. If a later leader does not have the entries, they were never acknowledged.
     """
     end = _end_of_log(other, serving)
     return end is not None and end.term > other.log.last.term
@@ -153,11 +150,11 @@ def _has_later_term(other: MemberState, serving: Members) -> bool:
 
 
 def _end_of_log(other: MemberState, serving: Members) -> EntryId | None:
-    """Return the last WAL entry of the `serving` members, for comparison with the member `other`. Return None if that
-    entry is unknown, or if they do not have the same cluster ID as that member.
+    """Return the running cluster's last WAL entry, for comparison with the member `other`. Return None if that entry is
+    unknown or if `other` has a different cluster ID.
 
-    Member lists are not used to identify the cluster. If the first member is wiped, it lists only itself when it
-    restarts, but it still derives the old cluster ID.
+    The cluster is identified by its ID rather than by its member list. If the first member is wiped, it restarts with
+    the old cluster ID but lists only itself.
     """
     ends = (one.log.last for one in serving if one.cluster_id == other.cluster_id != 0 and one.log.last.index)
     return max(ends, default=None)
@@ -189,11 +186,11 @@ def newest_log(members: Iterable[MemberState]) -> MemberState | None:
 def newer_member(state: ClusterState, source: Source, *, is_named: bool) -> MemberState | None:
     """Return a member that has later writes than the recovery source, or None if there is no such member.
 
-    The check is normally skipped if all sources have been read. The plan then already shows what would be lost, and an
-    operator who specifies a snapshot or a time is deliberately asking for older data.
+    The check is normally skipped if all sources have been read, because the plan then already shows what would be lost.
+    An operator who specifies a snapshot or a time also expects to get older data.
 
-    The exception is a member's data directory that the operator specified. The operator expects it to contain the
-    latest data, so it is always compared with the other members' WALs.
+    An operator who specifies a member's data directory, however, expects the latest data. Such a source is therefore
+    always compared with the other members' WALs.
     """
     if state.has_all_sources and not (is_named and source.log is not None):
         return None
@@ -206,11 +203,11 @@ def newer_member(state: ClusterState, source: Source, *, is_named: bool) -> Memb
     founder = state.member_on(source.host)
     newest = newest_log(member for member in others if member.data is Data.WHOLE)
     if newest is not None and newest.revision > source.fingerprint.revision:
-        # Do not redirect the operator to the other host if the member chosen to start the cluster already has the same
-        # data. That host would make the same choice and send the operator back here.
+        # Reporting a newer member sends the operator to that member's host. Avoid this if the member chosen to
+        # bootstrap the cluster has the same data, because the other host would only send the operator back here.
         return newest if is_named or not has_log_of(founder, newest) else None
-    # Also consider members with a corrupt database, whose revision is unknown. Replaying such a member's WAL on top of
-    # the backup may recover more writes than replaying the WAL of the member chosen to start the new cluster.
+    # A member with a corrupt database has an unknown revision, but its WAL can still be replayed on top of the backup.
+    # This may recover more writes if its WAL is longer than the WAL of the member chosen to bootstrap the cluster.
     ids = {member.id for member in source.members}
     longer = (one for one in others if one.log.has_its_end and one.id in ids and one.log.last > founder.log.last)
     return None if is_named else _newest_usable_log(longer)
@@ -220,8 +217,9 @@ def _newest_usable_log(members: Iterable[MemberState]) -> MemberState | None:
     """Return the member with the most up-to-date WAL. In a tie, prefer the member whose data is most likely to be
     recoverable.
 
-    A WAL that was created by a restore or a join does not contain the earlier entries. If such a member has also lost
-    its database, an operator who is sent to its host may be sent back to this host.
+    A member's data may be unrecoverable if it has lost its database and its WAL was created by a restore or a join,
+    because such a WAL does not contain the earlier entries. An operator who was sent to that member's host might only
+    be sent back to this one.
     """
 
     def rank(member: MemberState) -> tuple[EntryId, bool, bool, int]:
@@ -240,16 +238,15 @@ def has_log_of(member: MemberState, other: MemberState) -> bool:
 
 def is_best_source(founder: MemberState, members: Members) -> bool:
     """Check whether `founder`, the member chosen to bootstrap the new cluster, has the best data to recover from. Its
-    data directory must be intact, and its WAL must be at least as up to date as the WAL of every corrupt member in
-    `members`.
+    data directory must be intact, and no corrupt member in `members` may have a more up-to-date WAL.
     """
     damaged = (member for member in members if member.data is Data.DAMAGED)
     return founder.data is Data.WHOLE and all(member.log.last <= founder.log.last for member in damaged)
 
 
 def with_other_history(state: ClusterState, source: Source) -> Members:
-    """Return the other members whose data conflicts with the recovery source `source`. Only examined members are
-    considered. A member is ignored if it has been wiped or if its data predates an earlier recovery.
+    """Return the other examined members whose history has diverged from the recovery source. Members that have been
+    wiped, or whose data predates an earlier recovery, are ignored.
     """
     return tuple(member for member in _compared_with(state, source) if _has_other_history(member, source))
 
@@ -285,9 +282,10 @@ def count_compared_logs(state: ClusterState, source: Source) -> tuple[int, int]:
 def overlaps_every_majority(compared: int, voters: int, source: Source) -> bool:
     """Check whether enough voting members were compared that every possible majority includes at least one of them.
 
-    Comparing exactly half is normally enough. In a two-member cluster, for example, each member has every acknowledged
-    write. The exception is a source that no longer lists all voting members. Its WAL then ends with a member removal,
-    after which the other half may have continued on its own.
+    Exactly half is normally enough. In a two-member cluster, for example, each member has every acknowledged write.
+
+    Half is not enough if a voting member is missing from the source's member list. The source's WAL then ends with a
+    member removal, after which the other half of the cluster may have continued on its own.
     """
     if 2 * compared == voters:
         return sum(not listed.is_learner for listed in source.members) == voters
@@ -295,11 +293,10 @@ def overlaps_every_majority(compared: int, voters: int, source: Source) -> bool:
 
 
 def _is_log_comparable(member: MemberState, source: Source) -> bool:
-    """Check whether a member's last WAL entry can be trusted to show how far it got in the history of `source`. The WAL
-    must reach every write that the member acknowledged.
+    """Check whether a member's WAL can be compared with the recovery source. The WAL must belong to the same history
+    and extend to the last write that the member acknowledged.
 
-    It cannot be trusted if the WAL has been truncated, or if the member was wiped and its WAL has restarted from the
-    beginning.
+    This rules out a truncated WAL, and also the new WAL of a member that was wiped.
     """
     is_listed = any(listed.id == member.id for listed in source.members)
     if not member.is_examined or not is_listed or _has_other_history(member, source):
@@ -308,23 +305,22 @@ def _is_log_comparable(member: MemberState, source: Source) -> bool:
     if member.data is Data.WHOLE:
         has_same_history = member.host in source.agreeing or (member.log.last, member.revision) == (last, revision)
         return member.revision > FIRST_REVISION and (has_same_history or source.log is None)
-    # The member has no usable database, so only the Raft term can show that its WAL has the same history as the source.
-    # The term is evidence of this because all entries of a term come from the same leader.
+    # The member has no usable database, so the Raft term is the only evidence that its WAL shares the source's history.
+    # Matching terms are evidence because all entries in a term come from the same leader.
     if not member.log.has_its_end or member.log.last.term != last.term:
         return False
-    # A WAL file normally ends with preallocated space. A file without it was either truncated or written by a restore.
-    # A restored cluster can be recognised by having more revisions than WAL entries, because each revision otherwise
-    # needs an entry.
+    # A WAL file normally ends with preallocated space. If that space is missing, the file was either truncated or
+    # written by a restore, and only the latter is acceptable. A restored cluster is recognisable because it has more
+    # revisions than WAL entries, whereas normally every revision needs an entry.
     return not member.log.lacks_preallocation or last.index < revision
 
 
 def _compared_with(state: ClusterState, source: Source) -> list[MemberState]:
-    """Return the members on other hosts that were examined and can be compared with `source`. Wiped members are
-    excluded. If the source came from a recovery, members that still have their data from before that recovery are also
-    excluded.
+    """Return the examined members on other hosts that can be compared with `source`.
 
-    A recovered cluster starts a new WAL, so it appears to be behind the old members' longer WALs. Its much higher
-    revision shows that it is newer.
+    Wiped members are excluded, as are members whose data predates the recovery that produced the source. A recovered
+    cluster starts a new WAL, so those old members would wrongly appear to be ahead of it. They are recognised by their
+    old member IDs and lower revisions.
     """
     ids, revision = {member.id for member in source.members}, source.fingerprint.revision
     others = (member for member in state.members if member.is_examined and member.host != source.host)
@@ -336,7 +332,7 @@ def _compared_with(state: ClusterState, source: Source) -> list[MemberState]:
 
 
 def _may_continue(member: MemberState, source: Source, state: ClusterState) -> bool:
-    """Check whether the data of `member` is, or may be, a later version of the history in `source`."""
+    """Check whether `member` may have the data in `source` plus later writes."""
     data = state.data_of(member)
     if data is not None and data.is_complete and data.state and source.state and source.fingerprint.records:
         relation = data.state.relation_to(source.state)
@@ -346,11 +342,13 @@ def _may_continue(member: MemberState, source: Source, state: ClusterState) -> b
 
 
 def _has_other_history(member: MemberState, source: Source) -> bool:
-    """Check whether the data of `member` comes from a different history than the recovery source.
+    """Check whether the history of `member` has diverged from the recovery source.
 
-    If two WALs have the same history, the longer one includes every revision and compaction of the shorter one. The
-    histories therefore differ if the member has a longer WAL but an older compact revision, or a shorter WAL but a
-    higher revision.
+    Within one history, a longer WAL includes every revision and compaction of a shorter one. Either of the following
+    therefore indicates divergence:
+
+    * The member has a longer WAL than the source but an older compact revision.
+    * The member has a higher revision than the source, although its WAL is not longer.
     """
     if member.host in source.disagreeing:
         return True

@@ -46,9 +46,7 @@ class Host(Closing):
         self.sender.close()
 
     def back_up(self, cluster: Cluster, *keys: str) -> None:
-        """Take a backup and make it the starting point for further archiving. `keys` lists the names of the database's
-        encryption keys.
-        """
+        """Take a backup from which the change archive can continue. `keys` lists the names of the database's encryption keys."""
         made, revision = self.place.back_up(cluster).manifest, cluster.revision
         put_root(LocalDisk(), self.directory, made.lineage, made.sequence, revision, above(cluster, revision - 1), keys)
         self.backed_up = revision
@@ -61,7 +59,9 @@ class Host(Closing):
         self.tail.add(above(self.cluster, self.tail.end.revision), [note], lambda _: {})
 
     def follow(self, changes: int) -> None:
-        """Make `changes` writes to the cluster and read them, then continue the change archive from the latest backup."""
+        """Write `changes` changes to the cluster and read them as the archiver would. Then rebase the change archive on
+        the latest backup.
+        """
         self.read(changes)
         self.tail = self.cutter.rebased(self.tail)
 

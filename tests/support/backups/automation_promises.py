@@ -88,17 +88,17 @@ class _Watch:
             assert life.metric("copies_missing") == 0
 
     def _behind(self, name: str) -> bool | None:
-        """Check whether the latest backup in repository `name` is at least one backup interval older than the latest
-        backup in any repository. Return `None` if it has no backups or the result is ambiguous.
+        """Check whether the repository `name` lags behind the most up-to-date repository by at least one backup
+        interval. Return `None` if it has no backups or the lag is too close to one interval to decide.
         """
         newest = {each: copy.points[-1].true for each, copy in self._life.copies.items() if copy.points}
         if name not in newest:
             return None
         lag = max(newest.values()) - newest[name]
         interval = self._life.promise.interval.total_seconds()
-        # If the lag is about one backup interval, the agent may or may not consider the repository to be behind. The
-        # outcome depends on how long the backup took. Also, a repository that timed out may contain a backup that the
-        # agent has not counted.
+        # If the lag is close to one backup interval, the agent could reasonably reach either conclusion. The lag that
+        # it sees depends on how long the backup took, and on whether a repository that timed out stored the backup
+        # anyway.
         return None if 0.9 * interval < lag < interval + 120 else lag >= interval
 
 

@@ -33,10 +33,10 @@ class Answers:
 
     ranges: Mapping[int, tuple[KeyValue, ...]]
     hash_kv: int | None
-    """The HashKV at the latest revision, or `None` if etcd has been compacted at that revision.
+    """The HashKV at the latest revision, or `None` if that is also the compact revision.
 
-    etcd does not provide a usable hash at the compact revision. Version 3.4 does not return one at all. Later releases
-    return the hash that they computed during the compaction, which is based on the previous compact revision.
+    etcd does not provide a usable hash at the compact revision. Version 3.4 returns no hash, and later releases return
+    a hash that was computed during the compaction and is based on the previous compact revision.
     """
     leases: Mapping[int, int]
     users: Mapping[str, tuple[str, ...]]

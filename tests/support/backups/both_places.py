@@ -30,8 +30,8 @@ BREAK, NOT_BACK, UNCOMPARED = "history-break", "keys-not-back", "backup-uncompar
 
 
 class Seen(NamedTuple):
-    """The observed state of one backup destination. `findings` contains the codes of its findings about data loss, and
-    `held` identifies the nightly backups that are under a retention hold.
+    """The observed state of one backup destination. `findings` contains the codes of the data loss findings reported
+    for it. `held` contains the night numbers of the backups that are protected from deletion by a hold.
     """
 
     findings: set[str]
@@ -94,8 +94,8 @@ class BothPlaces:
         self.etcd.start()
 
     def recover(self, disk: str) -> None:
-        """Restart etcd from `disk` and record this as a recovery in which the operator deliberately chose not to use
-        any of the existing backups.
+        """Simulate a recovery in which the operator deliberately discards all existing backups as sources. etcd is
+        restarted from `disk`, an earlier copy of its data directory.
         """
         self.start_on(disk)
         files = examine(Destination(LocalStore(self.root / "files"))).backups
@@ -114,8 +114,8 @@ class BothPlaces:
         assert self.count_night() == set(PLACES), said
 
     def count_night(self) -> set[str]:
-        """Advance the counter of simulated nights and label any new backups with that night. Return the destinations
-        that have a new backup.
+        """Start the next simulated night and assign its number to any new backups. Return the destinations that have a
+        new backup.
         """
         self._night += 1
         new = {place: self._backups(place) - self._nights.keys() for place in PLACES}

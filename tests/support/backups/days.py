@@ -125,10 +125,12 @@ class SimulatedClock:
 
 @dataclass(slots=True)
 class StoredBackup:
-    """A simulated backup.
+    """A simulated backup and its timestamps.
 
-    `wall` is the time at which the cluster was read according to the wall clock, and `true` is the actual elapsed time
-    at which the read finished. `stored` and `verified` record when the backup was stored and last verified.
+    * `wall`: when the cluster was read, according to the wall clock.
+    * `true`: when the read finished, in elapsed seconds, which are unaffected by clock jumps.
+    * `stored`: when the backup was stored.
+    * `verified`: when the backup was last verified.
     """
 
     number: int
@@ -307,8 +309,8 @@ class Simulation:
             self.goods.append(SavedSnapshot(min(each.true for each in newest) - 30, first))
 
     def _check_success(self, report: AgentReport) -> None:
-        """Assert that the last-success metrics change only after a successful backup. The exception is a timestamp in
-        the future, which is discarded because it would delay the alert.
+        """Assert that each repository's last-success metric is the time of its latest successful backup. Timestamps in
+        the future must be discarded, because they would delay the alert.
         """
         stored = {each.name for each in report.outcomes if each.stored is not None}
         for name in PLACES:

@@ -1,8 +1,10 @@
 """Helpers for archiving a cluster's changes while a test writes to it, and for checking point-in-time restores.
 
-with followed(repository, state, etcd.endpoint, tmp_path) as following:
-    client.kv.put(b"a", b"1")
-    following.reach(client)  # Wait until all changes are in the repository.
+Example:
+
+    with followed(repository, state, etcd.endpoint, tmp_path) as following:
+        client.kv.put(b"a", b"1")
+        following.reach(client)  # Wait until all changes are in the repository.
 """
 
 import os

@@ -113,8 +113,8 @@ class Forger:
         self._by_lineage(points, lambda numbers: Recall(numbers, "forged"))
 
     def sweep(self, points: Sequence[Manifest], *, with_floor: bool = True) -> None:
-        """Forge commits that prune the given backups and all their data files. If `with_floor` is set, the commits also
-        declare every manifest before the lineage's newest manifest obsolete.
+        """Forge commits that prune the given backups and all their data files. If `with_floor` is set, each commit also
+        declares that all manifests in its backup chain (lineage) are obsolete, except the newest one.
         """
         named = {each.id: each for lineage in self.lineages() for each in lineage.manifests}
         for lineage in sorted({each.lineage for each in points}):
@@ -142,9 +142,7 @@ class Forger:
         return forged
 
     def gap(self, lineage: str) -> None:
-        """Forge a chain of manifests that starts well beyond the latest sequence number and declares all earlier
-        manifests obsolete.
-        """
+        """Forge two manifests that skip several sequence numbers and declare all earlier manifests obsolete."""
         head = head_number(self.repository, lineage)
         first = self.commit(lineage, Recall((1,), "forged"), sequence=head + 5)
         self.commit(lineage, Sweep((), (), Floor(first.sequence, first.sha256)))
@@ -178,11 +176,11 @@ class Forger:
     def _false_run(
         self, lineage: str, row: Sequence[RunReference], *, almost: bool | None = None
     ) -> tuple[RunReference, tuple[SlotReference, ...]]:
-        """Forge a merged data file, which is encrypted for all recipients if the repository is encrypted. In some
-        cases, only the reference to the file is created, and the file itself is not stored.
+        """Forge a merged data file and return a reference to it. Sometimes the file is not stored, which leaves a
+        dangling reference. In an encrypted repository, the file is encrypted for all recipients.
 
-        By default, half of the forgeries simulate an attacker who can read the original files. Such a file fits
-        correctly between the files before and after it, but is missing one record.
+        By default, half of the forgeries simulate an attacker who can read the original files. The forged file then
+        looks consistent with the files before and after it, but is missing one record.
         """
         epoch = new_epoch(self._place.now, self._source.randbytes) if self.repository.is_sealed else None
         facts, records = RunFacts(ObjectClass.MERGED, lineage, 1, 2, "", "", ()), list[StoredRecord]()

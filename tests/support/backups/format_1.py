@@ -20,8 +20,8 @@ def _description(description: Description, root: SigningKey) -> bytes:
 def _trust(trust: Trust, repository: str, previous: str, root: SigningKey, *_: Any) -> bytes:
     fields = dict(read_document(encode_trust(trust, repository, previous, root), "trust").fields)
     del fields["features"]
-    # Downgrade to format 1 only if the trust document has no roles. One with roles stays at format 2, but without the
-    # `features` field.
+    # A trust document (the signed list of trusted keys) can only be downgraded to format 1 if it does not assign roles.
+    # Otherwise, it stays at format 2, without the `features` field.
     if not trust.has_roles:
         fields["format"] = 1
         for writer in fields["writers"]:

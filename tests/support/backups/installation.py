@@ -211,7 +211,7 @@ class Installation(UnitRunner):
                 history.drills += 1
 
     def live_until(self, end: datetime) -> None:
-        """Run the backup service whenever a backup is due, and once more at `end`.
+        """Simulate the time until `end`. The backup service runs whenever a backup is due, and once more at `end`.
 
         After a failure, the next backup is not due for at least six hours.
         """
@@ -235,8 +235,9 @@ class Installation(UnitRunner):
     # --- the archive ---
 
     def await_archive(self) -> None:
-        """Start the archive service if necessary, and wait until both repositories contain changes up to the current
-        second. Do nothing if the service is not installed or `has_archive_stopped` is set.
+        """Wait until the change archive in both repositories has reached the current second, starting the archive
+        service if necessary. Do nothing if the service is not installed or the test has stopped it
+        (`has_archive_stopped`).
         """
         if not (self._directory / ARCHIVE).exists() or self.has_archive_stopped:
             return
@@ -332,11 +333,11 @@ class Installation(UnitRunner):
 
 @contextlib.contextmanager
 def documents_read_once() -> Iterator[None]:
-    """Share a cache of repository manifests and metadata documents across all commands, as the steps of a single run
-    do.
+    """Cache the repository's manifests and other metadata files across commands. backstay normally shares this cache
+    only within a single run.
 
-    Fetching the documents for every command would dominate the duration of a long simulation. Listings are not cached,
-    so deleted documents are still detected.
+    Fetching the files for every command would dominate the duration of a long simulation. Listings are not cached, so
+    deleted files are still detected.
     """
     shared, read = dict[str, Documents](), Repository.read_documents
 

@@ -44,8 +44,8 @@ class Setup:
     tier: str = "production"
     days: int = 30
     timer_days: int = 7
-    """The number of days for which archived changes are retained when the timer does the archiving instead of a
-    service. This applies if `archive_days` is 0.
+    """The retention period of archived changes, in days, when `archive_days` is 0. In that case, the timer does the
+    archiving instead of a service.
     """
 
     @property
@@ -63,16 +63,16 @@ class Setup:
         ]
 
     def kept(self, backups: Sequence[Backup]) -> set[str]:
-        """Return the IDs of the backups that must be retained according to `docs/reference/retention.md`. Extra backups
-        are excluded from the regular rules.
+        """Return the IDs of the backups that must be retained according to `docs/reference/retention.md`. Unscheduled
+        ("extra") backups have separate retention rules.
         """
         young = [backup for backup in backups if backup.time >= backups[-1].time - 7 * DAY]
         extra = {backup.id for backup in (*young, *self._recent_or_last(backups)) if backup.is_extra}
         return extra | self._kept_by_rules([backup for backup in backups if not backup.is_extra])
 
     def _recent_or_last(self, backups: Sequence[Backup]) -> list[Backup]:
-        """Return the recent backups and the one just before them. Also return the last backup of each chain (lineage)
-        if it was taken in the past 30 days.
+        """Return the recent backups, the newest backup that precedes them, and the last backup of each backup chain
+        (lineage) that ended in the past 30 days.
         """
         newest = backups[-1].time
         all_since = newest - DAY * (max(self.changes_days, 1) if self.counts else 7)
@@ -125,8 +125,8 @@ class Life:
     sizes: dict[int, int] = field(default_factory=dict)
     """The combined size of both repositories in bytes, excluding archive batches, on each day without a failure."""
     settled_on: int = 0
-    """The day by which all expired backups must have been deleted. The delay is needed because many backups that expire
-    at once are deleted in several steps.
+    """The day by which all expired backups must have been deleted. Deletion can lag behind expiry, because a large
+    number of expired backups is deleted in several steps.
     """
 
     def install(self, host: Installation) -> None:
@@ -156,7 +156,7 @@ class Life:
         self.history.alerts.clear()
 
     def upgrade(self, host: Installation) -> None:
-        """Check that the new release does not delete any backups until the setting suggested by `status` has been added."""
+        """Check that after an upgrade, no backups are deleted until the user adds `maintain = true`, as `status` suggests."""
         before = {path for top in host.folders for path in top.glob("runs/**/*")}
         self.day += 3
         host.live_until(self._noon)
@@ -249,8 +249,9 @@ class Life:
 
     @contextmanager
     def _bad_days(self, host: Installation, days: int, finding: str) -> Iterator[None]:
-        """Inject a failure in the block, then check that it is reported for `days` days. Archiving is paused meanwhile
-        because `tests/compat/test_archive_command.py` covers archive failures.
+        """Check that the failure injected by the `with` block is reported on each of the next `days` days. Archiving is
+        paused during that time, because archive failures are tested separately in
+        `tests/compat/test_archive_command.py`.
         """
         host.stop_archive()
         host.has_archive_stopped = True
@@ -307,8 +308,8 @@ class Life:
         for name in listed.keys() - known:  # These backups were taken by the archiver.
             made.append(Backup(name, listed[name], "", is_extra="extra-backup" in tags[name]))
         # Use the exact times from the manifests, because an approximate time could put a backup in the wrong retention
-        # period. A scheduled run may start in one hour and take its backup in the next, and even two backups in the
-        # same second may belong to different periods.
+        # period. For example, a run may start in one hour and take its backup in the next. A period boundary can even
+        # fall between two backups taken within a second of each other.
         made[:] = (replace(backup, time=listed[backup.id]) if backup.id in listed else backup for backup in made)
         made.sort(key=lambda backup: backup.time)
         judged = made[: [backup.id for backup in made].index(self.history.marked_after[place]) + 1]

@@ -66,8 +66,8 @@ class MaintainedRepository(SampleRepository):
         return open_repository(store if store is not None else self.store, (self.operator,) if readable else ())
 
     def expire(self, points: Sequence[Manifest], store: BlobStore | None = None) -> list[Manifest]:
-        """Mark backups for deletion regardless of the retention policy. A backup that has not been compared with a
-        later one is normally protected from deletion, so that protection is lifted first.
+        """Mark backups for deletion regardless of the retention policy. This also overrides the rule that protects a
+        backup until it has been compared with a later one.
         """
         return self._change(Expiry, points, store)
 
@@ -76,8 +76,8 @@ class MaintainedRepository(SampleRepository):
         return self._change(Fade, points, store)
 
     def release(self, points: Sequence[Manifest], store: BlobStore | None = None) -> None:
-        """Allow the backups in `points` to be deleted even if they have not been compared with a later backup, as an
-        operator would.
+        """Allow the backups in `points` to be deleted, as an operator can. A backup is otherwise protected until it has
+        been compared with a later one.
         """
         repository = self.opened(store, readable=False)
         waiting = uncompared_points(repository, read_catalogue(repository))

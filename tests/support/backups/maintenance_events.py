@@ -58,7 +58,7 @@ def ready(step: str, *, plaintext: bool = False) -> tuple[MaintainedRepository, 
         cluster.put(b"number", b"%d" % number)
         cluster.put(b"number", b"%d again" % number)
         cluster.put(b"other-%d" % (number % 2), b"x")
-        # Compact before each backup, so that part of its revision history is not shared with any other backup.
+        # Compact before each backup, so that each backup contains some revisions that no other backup has.
         cluster.compact(cluster.revision - 3)
         repo.back_up(cluster, rule=LONG)
     if step in WORDS:

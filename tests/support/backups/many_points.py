@@ -116,8 +116,8 @@ class StepCounts:
 
 @contextmanager
 def counted() -> Iterator[StepCounts]:
-    """Count the bytecode instructions that the block executes in the modules matched by `_COUNTED`. The one-time
-    reading of each document is excluded.
+    """Count the bytecode instructions that the block executes in the modules matched by `_COUNTED`. The count excludes
+    the initial reading of the repository's metadata files.
 
     Any active tracer, such as a debugger or coverage tool, is suspended during the block.
     """

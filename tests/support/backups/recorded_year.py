@@ -13,8 +13,8 @@ _PROMISE = Promise(rpo=_HOUR, rto=_HOUR / 4, retention="30d", repositories=(Repo
 
 
 def record_year(place: SampleRepository, end: datetime, *, hours_at_once: int = 1) -> None:
-    """Append audit log entries for the year before `end`. `hours_at_once` is the number of hours per append. A larger
-    value speeds up the test, but the smallest log segments are then not created.
+    """Append audit log entries for the year before `end`, in batches of `hours_at_once` hours. Larger batches speed up
+    the test but do not produce the smallest log segments.
     """
     repository = place.repository(readable=False)
     for first in range(0, HOURS, hours_at_once):

@@ -107,8 +107,8 @@ class RevertedEtcd:
         assert len(positions) == len(set(positions))
 
     def require_reported_loss(self) -> None:
-        """Assert that the data loss created a retention hold and a new backup lineage, and that `status` suggests a
-        restore point that contains the lost keys.
+        """Assert that the data loss was handled: a retention hold was created, a new backup chain (lineage) was
+        started, and `status` suggests a restore point that contains the lost keys.
         """
         status = self.hosts.type("status")
         assert status.status == 3, status.out
@@ -126,8 +126,8 @@ class RevertedEtcd:
         self.require_one_chain_per_backup()
 
     def play(self, *, with_state: bool, writes: int, compacts: bool, hours_later: int = 0) -> None:
-        """Revert one host's etcd to an earlier state, and assert that exactly one alert is sent. `writes` is the number
-        of new keys to write between the revert and the next scheduled run.
+        """Run the whole scenario, in which etcd is reverted to an earlier state, and assert that exactly one alert is
+        sent. `writes` is the number of new keys to write between the revert and the next scheduled run.
         """
         self.set_up()
         self.save_orders(hours_later=hours_later)

@@ -1,5 +1,5 @@
-"""A test cluster with three versions of its data: `night` in the backup, `noon` in the change archive and `evening`
-written afterwards.
+"""A test cluster with three versions of its data, named after when they were written. `night` is in the backup, `noon`
+is in the change archive, and `evening` is newer than both.
 """
 
 import re
@@ -27,8 +27,8 @@ def write(story: Story, version: str) -> None:
 
 @pytest.fixture
 def day(story: Story) -> Story:
-    """Set up two hosts that back up to two repositories, named `near` and `far`. The host `cp1` has taken the latest
-    backup and has archived the later writes, which are labelled `noon`.
+    """Set up two hosts that back up to the repositories `near` and `far`. The latest backup, taken by `cp1`, contains
+    the `night` version of the data. The same host has since archived the `noon` version.
     """
     story.cluster.client.kv.delete_range(b"/menu")
     story.hosts.must("snapshot", "save", "empty.db", "--endpoints", story.server.etcd)
@@ -40,8 +40,8 @@ def day(story: Story) -> Story:
 
 
 def forget(story: Story) -> None:
-    """Delete the ConfigMaps of all versions and the `/menu` key from etcd. Then compact etcd, because some commands
-    also read its revision history.
+    """Delete the `/menu` key and every version of the test ConfigMaps from etcd. Then compact etcd, because some
+    commands could otherwise still find them in its revision history.
     """
     for prefix in ("configmaps/shop/menu", "configmaps/shop/of-"):
         story.cluster.remove(prefix)

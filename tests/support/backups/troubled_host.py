@@ -1,5 +1,5 @@
-"""A test host with nightly backups. The module also provides a driver for each way of scheduling the backups, and a set
-of faults. Each fault violates one requirement in `backstay.toml`.
+"""A test host with nightly backups, a driver for each scheduling method, and a set of faults to inject. Each fault
+violates one requirement in `backstay.toml`.
 """
 
 import json
@@ -98,7 +98,9 @@ class Host:
         file.write_text(file.read_text().replace(old, new, 1))
 
     def night(self) -> Starts:
-        """Advance to the next night and yield three times: once when the backup is due, and twice more at 11-minute intervals."""
+        """Advance to the next night and yield at each of three times at which a run can start: when the backup is due,
+        and 11 and 22 minutes later.
+        """
         self.shift = timedelta(days=self.shift.days + 1)
         yield
         for _ in range(2):
@@ -182,8 +184,8 @@ def service(host: Host, story: Starts) -> None:
 
 @contextmanager
 def unmounted_disk(host: Host) -> Iterator[str]:
-    """Simulate an unmounted disk for the repository named `near`. Like the other fault helpers, this yields the names
-    of the repositories that must still receive a backup despite the fault.
+    """Simulate unmounting the disk of the repository `near`. Like the other faults, this yields the names of the
+    repositories that must still receive a backup.
     """
     away = (host.root / "near").rename(host.root / "near-unmounted")
     (host.root / "near").mkdir()

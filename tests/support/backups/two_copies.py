@@ -22,8 +22,8 @@ COPIES = ("near", "far")
 
 
 class TwoCopies:
-    """A setup with two repositories. `kit` and `key` are the original recovery kit and private key, and `new_kit` and
-    `new_key` are created by `replace`.
+    """A test setup with two repositories. `kit` and `key` are the paths of the original recovery kit and private key.
+    `new_kit` and `new_key` are the paths at which the `replace` method creates their replacements.
     """
 
     def __init__(self, hosts: TimerHosts, etcd: Etcd) -> None:
@@ -77,9 +77,10 @@ class TwoCopies:
         return open_repository(LocalStore(self.root / name), ())
 
     def put_old_trust_back(self, name: str, *, further: int) -> None:
-        """Simulate an attacker who has the old recovery kit. Delete the trust documents (the signed lists of trusted
-        keys) that replaced the kit, then sign new ones with the old kit. Each new document adds a recipient, and
-        `further` is the number of documents to sign.
+        """Simulate an attacker who uses the old recovery kit to undo its replacement.
+
+        The attacker deletes the trust documents (the signed lists of trusted keys) that replaced the kit. The attacker
+        then signs new ones with the old kit, each of which adds a recipient. `further` is the number of new documents.
         """
         first = next(trust.number for trust in self.opened(name).trust_history if trust.root)
         for file in sorted((self.root / name).glob("trust/*"))[first - 1 :]:

@@ -52,8 +52,8 @@ _DOCUMENTED = (
     r"kubeadm (certs renew|init phase|join phase|config images pull)",
     # kubeadm: recreating the ClusterRoleBinding that `kubeadm init` creates for admin.conf.
     r"kubectl create clusterrolebinding kubeadm:cluster-admins --clusterrole cluster-admin --group kubeadm:cluster-admins",
-    # k3s and RKE2: restoring a snapshot, which involves removing the `server:` line and moving the old `db` aside on
-    # the other servers.
+    # k3s and RKE2: restoring a snapshot. On the other servers, the old `db` directory is moved aside. The procedure
+    # also removes the `server:` line from the configuration.
     r"(k3s|rke2|\{\}) (server --cluster-reset|certificate rotate)|rke2-killall.sh",
     r"sed (-E )?-i .*# before the reset: ",
     r"mv \S+ \S+\.before-recover-",

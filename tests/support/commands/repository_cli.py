@@ -11,8 +11,8 @@ from tests.support.backups.sample_repository import Cluster
 
 
 def forget_daily_keys(state: Path) -> None:
-    """Delete the daily encryption keys from a state directory. The host can then no longer decrypt today's backups, as
-    is already the case for backups from earlier days.
+    """Delete the daily encryption keys from a state directory, so that the host can no longer decrypt any backups. It
+    normally keeps the key for the current day's backups.
     """
     for key in state.glob("*/epoch-*"):
         key.unlink()

@@ -1,8 +1,8 @@
 """Validates every backstay command that is suggested during a test, whether in errors, findings or command output.
 
-A suggested command must parse, must not contain a placeholder for a known value, and must repeat any `--config` and
-`--state-dir` options that the user passed. Known values are taken from the running command's arguments, not from the
-code under test.
+A suggested command must parse and must repeat any `--config` and `--state-dir` options that the user passed. It must
+also not contain a placeholder for a value that backstay knew. The check determines these values from the running
+command's arguments, so that it does not rely on the code under test.
 
 The output of a subprocess is checked if it was read through `subprocess.run` or `Popen.communicate`.
 """
@@ -46,8 +46,8 @@ ONLY_THE_PERSON_KNOWS = {
 """The placeholders that are allowed in suggested commands, grouped by the reason that only the user knows the value."""
 _JUSTIFIED = {each for listed in ONLY_THE_PERSON_KNOWS.values() for each in listed.split(", ")}
 _SUBJECTS = {"REPO", "SOURCE", "FILE", "DIR", "--cluster NAME", "--from DIR", "--roll-forward DIR", "--directory DIR"}
-"""Placeholders that a suggested command may contain only if the command that prints the suggestion does not know the
-real value.
+"""Placeholders that are allowed in a suggested command only if backstay did not know the real value when it printed the
+suggestion.
 """
 MENTIONS = {
     "help COMMAND",
@@ -150,8 +150,8 @@ def take_faults() -> list[str]:
     """Return the problems in the suggested commands collected since the last call, and reset the collection."""
     seen = list(_seen)
     faults = {fault for text, origin in seen for fault in faults_in(text, origin)}
-    # Clear the collection last, because parsing the commands creates errors that are also collected and must be
-    # discarded.
+    # Clear the collected text only after checking it. Parsing the commands creates errors, which the hooks also collect
+    # and which must be discarded.
     _seen.clear()
     return sorted(faults)
 
@@ -292,8 +292,8 @@ def _parse(words: tuple[str, ...]) -> Parsed | Exception | None:
 
 
 def _known(placeholder: str, suggested: str, running: Parsed, origin: Origin) -> str:
-    """Return the value that backstay could have printed instead of `placeholder` in a suggested command, because the
-    command that was running already knew it. Return an empty string if the value was not known.
+    """Return the real value of a `placeholder` in a suggested command, if the command that printed the suggestion knew
+    it. Otherwise, return an empty string.
     """
     name, typed, arguments = running
     directory = _NOWHERE if origin.is_child else ""  # A subprocess may have used a different working directory.

@@ -26,8 +26,8 @@ PICTURES = {
 }
 """The page shown in each screenshot, indexed by file name."""
 NOW = datetime(2026, 11, 23, 18, tzinfo=UTC)
-"""The simulated current time. The snapshot contains a fixed time at which an object was deleted. This value is chosen
-so that the deletion falls between the intended two backups.
+"""The simulated current time. The snapshot records an object's deletion at a fixed time, and this value makes that time
+fall between the right pair of backups.
 """
 WITHOUT_TEMPORARY_PATHS = r"""document.querySelectorAll(".command code").forEach(
     code => { code.textContent = code.textContent.replace(/\s--(kube)?config\s\S+/g, "") })"""

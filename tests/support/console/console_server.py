@@ -1,7 +1,10 @@
 """Runs the web console in a background thread and provides an HTTP client for testing it without a browser.
 
-with served(site) as console:
-    console.get("/shop").status == 200; console.get("/shop", cookie=False).status == 403
+Example:
+
+    with served(site) as console:
+        assert console.get("/shop").status == 200
+        assert console.get("/shop", cookie=False).status == 403
 """
 
 import asyncio
@@ -35,8 +38,8 @@ class Answer(NamedTuple):
 
 
 class ConsoleClient:
-    """An HTTP client for a running console. `links` contains the login tokens that would be printed to the terminal,
-    with the current one last.
+    """An HTTP client for a running console. `links` collects the login tokens that the console would print to the
+    terminal. The last token is the current one.
     """
 
     def __init__(self, console: Console, port: int, links: list[str]) -> None:

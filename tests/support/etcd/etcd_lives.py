@@ -143,7 +143,8 @@ class Driver(contextlib.AbstractContextManager["Driver"]):
     def end(self) -> None:
         """Take the final snapshot.
 
-        Old etcd releases respond before writing to the WAL, so an extra entry is proposed after the last write.
+        Old etcd releases acknowledge a write before it is in the WAL. An extra Raft request is therefore sent first, to
+        ensure that the last write has reached the WAL.
         """
         self._call("Maintenance/Alarm", rpc.AlarmRequest(), rpc.AlarmResponse)
         self._life.last = self._snapshot("last")
@@ -213,8 +214,8 @@ class Driver(contextlib.AbstractContextManager["Driver"]):
     def _restart(self, chosen: random.Random) -> None:
         """Write a key, then restart etcd if the write succeeded.
 
-        The write is needed because on restart etcd 3.4 reapplies the entries after its last write, possibly with a
-        different outcome.
+        On restart, etcd 3.4 reapplies the WAL entries that follow its last write, possibly with a different outcome.
+        Writing a key first prevents the workload's entries from being reapplied.
         """
         if not isinstance(self._ask(requests.Put(b"restart", b"%d" % chosen.getrandbits(32))), str):
             self._etcd.stop()

@@ -209,8 +209,8 @@ class EtcdProcess:
     def wait_ready(self, *, seconds: float = START_SECONDS) -> Self:
         """Poll etcd until it is ready.
 
-        If etcd exits because a port is in use, it is relaunched: on new ports if it is a new standalone member,
-        otherwise on the same ports.
+        If etcd exits because a port is in use, it is relaunched. A new standalone member gets new ports, and any other
+        member retries the same ports.
         """
         deadline = time.monotonic() + seconds
         is_new = not (self.data_dir / "member").exists() or not (self._has_answered or self._has_given_ports)

@@ -1,10 +1,13 @@
 """A reference implementation of an etcd range read at a given revision.
 
-A range read at revision R returns each user key's newest record with main <= R, provided that the record is a put
-(etcd-files sections 2.4 and 2.5). The result is only defined between the compact revision and the current revision,
-which callers check with `hashkv.check_revision`.
+A range read at revision R finds each user key's newest record at or below R, and returns it if it is a put (etcd-files
+sections 2.4 and 2.5). R must be between the compact revision and the current revision, which callers check with
+`hashkv.check_revision`.
 
-    {a,2,2,1,"1"} {b,3,3,1,"2"} {a,2,4,2,"3"} deleted b at 5      at 3: a="1" b="2"      at 5: a="3"
+    revision 2: put a="1"
+    revision 3: put b="2"      a read at 3 returns a="1" and b="2"
+    revision 4: put a="3"
+    revision 5: delete b       a read at 5 returns a="3"
 """
 
 from collections.abc import Iterable

@@ -18,7 +18,7 @@ from backstay.text.values import ClusterId, MemberId, Revision
 
 
 class SmallMember:
-    """The simulated first member of a new cluster of size `members`.
+    """A simulated etcd member that is the first member of a new cluster. `members` is the size of the cluster.
 
     If `version` is 3.4, its backups have no Raft term and their consistent index lags behind the WAL.
     """

@@ -15,8 +15,10 @@ def surviving_records(records: Iterable[Record], at: Revision, rule: HashRule) -
     """Yield the records that remain after a compaction at revision `at`. `records` must be complete and in order.
 
     All records above `at` are kept. At or below `at`, only the newest record of each key is kept, and only if it is a
-    put. Some etcd releases also keep a tombstone at exactly `at`, for watchers that start at this revision. These are
-    the releases whose HashKV skips that tombstone, as indicated by `rule`.
+    put.
+
+    Some etcd releases also keep a tombstone at exactly `at`, for watchers that start at this revision. The same
+    releases skip that tombstone in HashKV, so the hash rule (`rule`) determines which behaviour applies.
     """
     everything = list(records)
     newest = {record.item.key: position for position, record in enumerate(everything) if record.revision.main <= at}

@@ -1,8 +1,8 @@
 """Creates corrupted copies of a data directory, with a purged, truncated, torn or corrupted WAL and a destroyed
 database.
 
-etcd only starts a new WAL segment after 64 MB. So that a short WAL can be purged, this module splits its records into
-segments the way etcd would.
+Purging deletes whole WAL segments, but etcd only starts a new segment after 64 MB. This module therefore splits a short
+WAL into several segments, in the same way as etcd.
 """
 
 import random
@@ -54,10 +54,10 @@ class Original:
         self.last_index = max(self._indexes)
 
     def wreck(self, target: Path, wreck: Wreck, chosen: random.Random, *, keeps: int, purges: int = 2) -> Path:
-        """Write a corrupted copy of the data directory to `target`.
+        """Write a copy of the data directory to `target`, with the corruption described by `wreck`.
 
-        If `wreck` purges the oldest WAL segments, the remaining WAL starts at a random index between `purges` and
-        `keeps`. The entry at index `keeps` therefore always survives the purge.
+        If the oldest WAL segments are to be purged, the first remaining entry is chosen at random. Its index is
+        normally at least `purges`, and is never more than `keeps`.
         """
         starts = {chosen.randint(2, self.last_index) for _ in range(3)}
         first = chosen.randint(min(purges, keeps), keeps) if wreck.is_purged else 0

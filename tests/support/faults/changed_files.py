@@ -1,8 +1,10 @@
 """Helpers that modify a snapshot file while a command is reading it.
 
-old, new = snapshot_of(b"o"), snapshot_of(b"n")     # two snapshots with the same page layout
-with ConcurrentChange(path, new, change, seconds):  # modifies `path` after `seconds`
-    ...
+Example:
+
+    old, new = snapshot_of(b"o"), snapshot_of(b"n")     # two snapshots with the same page layout
+    with ConcurrentChange(path, new, change, seconds):  # modifies `path` after `seconds`
+        ...
 """
 
 import hashlib

@@ -97,10 +97,11 @@ class FailingDisk(CountingDisk):
 
 
 class DyingDisk(CountingDisk):
-    """A disk that simulates a crash. At operation number `dying`, it terminates the process without cleanup, with exit
-    status `DEAD`.
+    """A disk that simulates a crash by terminating the process without cleanup, with exit status `DEAD`. `dying` is the
+    number of the operation at which it crashes.
 
-    If that operation is a call to `write`, only the first half of the data is written, unless `after` is true.
+    If `after` is true, that operation completes first. Otherwise it is not performed, except that a `write` writes the
+    first half of its data.
     """
 
     def __init__(self, dying: int, *, after: bool = False) -> None:

@@ -1,11 +1,13 @@
 """A TCP proxy that injects faults between a local client and server.
 
-with FaultyProxy(server.port) as proxy:
-    proxy.behave(PASS)                       # forward all traffic
-    proxy.behave(REFUSE)                     # close new and existing connections
-    proxy.behave(STALL)                      # accept connections but never respond
-    proxy.behave(cut_after(n))               # disconnect after n bytes to the server, then refuse
-    proxy.behave(answer(503, body, times))   # return this for the next HTTP requests, then forward
+Example:
+
+    with FaultyProxy(server.port) as proxy:
+        proxy.behave(PASS)                       # forward all traffic
+        proxy.behave(REFUSE)                     # close new and existing connections
+        proxy.behave(STALL)                      # accept connections but never respond
+        proxy.behave(cut_after(n))               # disconnect after n bytes to the server, then refuse
+        proxy.behave(answer(503, body, times))   # return this for the next HTTP requests, then forward
 """
 
 import contextlib

@@ -60,8 +60,8 @@ class Image:
 
 
 class RecordedDisk(LocalStoreDisk):
-    """A disk that performs real I/O in `root` and records every operation. The caller counts the writes acknowledged as
-    durable in `acknowledged`.
+    """A disk that performs real I/O in `root` and records every operation. The caller must keep the `acknowledged`
+    counter equal to the number of writes that have been reported as durable.
     """
 
     def __init__(self, root: Path) -> None:

@@ -44,8 +44,8 @@ def processor_time() -> float:
 
 
 class Recorder:
-    """A pytest plugin that measures costs in the process that runs the tests and aggregates them in the process that
-    receives the reports.
+    """A pytest plugin that records the cost of tests and fixtures. In a parallel run, the workers measure the costs and
+    the controller aggregates them from the test reports.
     """
 
     def __init__(self, path: str | None) -> None:

@@ -1,8 +1,8 @@
 """A pytest plugin that deletes a module-scoped fixture's temporary directories at teardown, unless a test has failed in
-the meantime.
+the meantime. pytest itself only cleans up `tmp_path` in this way.
 
-pytest only does this for `tmp_path`. The soak suite interleaves tests from all modules, so it recreates their fixtures
-many times, and some fixtures use more than a gigabyte.
+This saves disk space in the soak suite, which interleaves tests from all modules and therefore recreates their fixtures
+many times. Some fixtures use more than a gigabyte.
 """
 
 import shutil

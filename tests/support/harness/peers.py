@@ -23,7 +23,7 @@ NOT_FOUND = "peer not found: "
 VERSIONS = tuple(release.version for release in catalogue.wanted() if release.is_etcd)
 
 permitted: tuple[str, ...] | None = None
-"""The test servers installed for the current test's suite, or None if the suite installs all of them."""
+"""The servers that the current test may use because its suite installs them, or None if the suite installs all servers."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,8 +101,8 @@ def locate(key: str) -> tuple[PeerRelease, Path] | str:
 
 
 def require_permitted(key: str) -> None:
-    """Fail the test if its suite does not install the server `key`, because the test would then depend on another suite
-    having run first. The newest installed etcd release is always allowed.
+    """Fail the test if it uses a server (`key`) that its suite does not install. Such a test would only pass if another
+    suite had run first. The newest installed etcd release is always allowed.
     """
     if permitted is not None and key not in permitted and not (key in VERSIONS and not is_older(key)):
         pytest.fail(f"the suite of this test does not install {key}: move the test, or see tools/suites.py")
@@ -117,8 +117,8 @@ def is_older(version: str) -> bool:
 
 
 def each_release(versions: Sequence[str] = VERSIONS) -> list[Any]:
-    """Return the etcd releases as test parameters. For most tests outside `tests/formats`, older releases only run in
-    `make soak`.
+    """Return the etcd releases as test parameters. The cases for older releases usually run only in `make soak`, except
+    in `tests/formats`.
     """
     return [pytest.param(each, marks=[pytest.mark.older_etcd] if is_older(each) else []) for each in versions]
 

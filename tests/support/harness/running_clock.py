@@ -16,6 +16,6 @@ class RunningClock:
         return self.seconds
 
     def sleep(self, seconds: float) -> None:
-        # Callers scan all processes on the machine each time they poll. Advance the clock by at least one second to
-        # limit the number of polls.
+        # Advance the clock by at least one second so that polling loops time out after few iterations. Each iteration
+        # is expensive because it scans all processes on the machine.
         self.seconds += max(seconds, 1.0)

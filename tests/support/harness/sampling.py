@@ -41,7 +41,7 @@ def few(values: Sequence[Any], count: int) -> list[Any]:
 
 
 def also_in_integration(values: Sequence[Any], count: int) -> list[Any]:
-    """Return `values` as parameters for a recovery or lab test, marking the first `count` to also run in
-    `make test-integration`.
+    """Return `values` as parameters for a recovery or lab test. The first `count` cases are marked so that they also
+    run in `make test-integration`.
     """
     return [*(pytest.param(each, marks=pytest.mark.integration) for each in values[:count]), *values[count:]]

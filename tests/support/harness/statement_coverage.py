@@ -1,8 +1,10 @@
 """Finds the statements in a package that a block of code did not execute.
 
-with StatementCoverage(package) as coverage:
-    ...
-assert not coverage.missing
+Example:
+
+    with StatementCoverage(package) as coverage:
+        ...
+    assert not coverage.missing
 """
 
 import ast

@@ -126,8 +126,8 @@ def _cases_of_soak(tests: list[pytest.Item], config: pytest.Config) -> list[pyte
 def _suites_of(item: pytest.Item, cases_in_ci: Counter[str]) -> tuple[Suite, ...]:
     """Return the suites that a test case belongs to.
 
-    The marker `extended(after=N)` keeps the first N cases of a test function in CI. `cases_in_ci` counts how many cases
-    of each function have been kept so far.
+    If a test function is marked `extended(after=N)`, its first N cases still run in CI. `cases_in_ci` tracks how many
+    cases of each function have been assigned to CI so far.
     """
     folder = folder_of(item.path, item.config)
     if folder not in BY_FOLDER:

@@ -51,8 +51,8 @@ exec -a "${{0##*/}}" "{_HOME}/real/${{0##*/}}" "${{@//127.0.0.1:/$OWN_LOOPBACK:}
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Variant:
-    """A variant of the container image. Its files are read from `folder` in a Git checkout: at `commit` if that is set,
-    or otherwise from the working tree.
+    """A variant of the container image. Its files are read from the directory `folder` of a Git checkout. If `commit`
+    is set, they are read from that commit instead of the working tree.
     """
 
     name: str
@@ -133,7 +133,7 @@ class BitnamiChart(SimulatedStatefulSet):
                 variables["ETCD_ROOT_PASSWORD"] = PASSWORD
             else:
                 variables["ETCD_ROOT_PASSWORD_FILE"] = f"{_HOME}/password"
-        # The chart does not set this variable by default, but its script cannot restart pod 0 without it.
+        # The startup script cannot restart pod 0 without `ETCDCTL_USER`, although the chart does not set it by default.
         if variant is NEWEST:
             variables["ETCDCTL_USER"] = f"root:{PASSWORD}"
         self.container["env"][1:] = [{"name": name, "value": value} for name, value in variables.items()]

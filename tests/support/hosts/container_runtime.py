@@ -18,8 +18,8 @@ PAUSE = "registry.k8s.io/pause:3.10"
 
 
 class Runtime(grpc.GenericRpcHandler):
-    """A mock CRI service that reports `images` as present. `pause` is the pod sandbox image. If it is empty, the
-    service does not report a sandbox image, like containerd 2.
+    """A mock CRI service that reports `images` as present and `pause` as the pod sandbox image. If `pause` is empty, it
+    does not report a sandbox image, which matches containerd 2.
     """
 
     def __init__(self, images: Iterable[str], pause: str) -> None:

@@ -17,8 +17,8 @@ _LOCAL = "https://127.0.0.1:2379"
 
 
 class Installed(NamedTuple):
-    """The files of one installation. `needed` lists the files required to rebuild the cluster on new hosts.
-    `encryption` is the path of the EncryptionConfiguration, which is also required.
+    """The files of one installation. Rebuilding the cluster on new hosts requires the files in `needed` and the
+    EncryptionConfiguration, whose path is `encryption`.
     """
 
     layout: str

@@ -23,8 +23,8 @@ type Images = Mapping[str, Sequence[Layer]]
 def containerd(root: Path, images: Images, *, is_unpacked: bool = True, place: str = "var/lib/containerd") -> None:
     """Write `images` to a containerd image store. Each image index also lists a second platform that was never pulled.
 
-    If `is_unpacked` is true, only unpacked layers are stored, as with `discard_unpacked_layers`. Otherwise only
-    compressed layers are stored, as with a snapshotter that does not keep directories.
+    If `is_unpacked` is true, only unpacked layers are stored, as when containerd runs with `discard_unpacked_layers`.
+    Otherwise, only compressed layers are stored, to simulate a snapshotter that does not store layers as directories.
     """
     store = root / place
     blobs, snapshotter = (

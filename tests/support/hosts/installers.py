@@ -95,8 +95,8 @@ class Installer:
 
 
 def _other_pods_of_openshift() -> dict[str, str]:
-    """Return the manifests and revision resources of OpenShift's other control-plane pods, which a backup requires. The
-    pods are placeholders and are never started.
+    """Return the manifests and static pod resources of OpenShift's API server, controller manager and scheduler. These
+    files only exist because a backup requires them, and the pods are never started.
     """
     files = {}
     for name in ("kube-apiserver", "kube-controller-manager", "kube-scheduler"):

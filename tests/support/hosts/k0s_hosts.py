@@ -216,8 +216,8 @@ def k0s_cluster(place: Path, count: int, *, is_real: bool) -> Iterator[list[Cont
 
 
 def _install_programs(opt: Path, addresses: Sequence[str], *, is_real: bool) -> None:
-    """Install the hosts' binaries in `opt`. The `unpacked` subdirectory contains etcd and other components, which k0s
-    looks up in PATH if it was built without embedded binaries.
+    """Install the hosts' binaries in `opt`. etcd and the other components go in the `unpacked` subdirectory, because a
+    k0s that was built without embedded binaries looks them up in PATH.
     """
     etcd = peers.peer("3.6.16").etcd
     (opt / "bin").mkdir(parents=True)
@@ -244,8 +244,8 @@ def _install_programs(opt: Path, addresses: Sequence[str], *, is_real: bool) -> 
 
 
 def _start(running: contextlib.ExitStack, *command: str) -> int:
-    """Run `command` as the init process of new namespaces and return its PID. Closing `running` kills the process and
-    its namespaces.
+    """Run `command` as the init process of new Linux namespaces and return its PID. The process and its namespaces are
+    destroyed when the exit stack `running` is closed.
     """
     unshare = ["unshare", "-n", "-m", "-p", "-u", "--fork", "--mount-proc", "--kill-child"]
     process = running.enter_context(subprocess.Popen([*unshare, *command], stdin=subprocess.DEVNULL))

@@ -81,8 +81,8 @@ def serve_api() -> None:
 
 
 def apply_manifests() -> None:
-    """Keep the namespaces in sync with the manifest files, as long as there is at least one. Each file represents the
-    namespace with the same name.
+    """Create a namespace for each manifest file, named after the file, and delete all other namespaces. Repeat whenever
+    the set of files changes. The namespaces are left unchanged if there are no manifest files.
     """
     applied = None
     while True:

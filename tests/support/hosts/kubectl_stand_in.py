@@ -2,10 +2,11 @@
 
 If that file sets WRAPPER, the session is started through the wrapper command.
 
-Two environment variables inject faults based on the traffic of the session for POD:
+Two environment variables inject faults. Each watches the data exchanged with the session for the pod POD, in both
+directions:
 
-* KILL=POD:TEXT kills the command and all of its sessions when a line contains TEXT.
-* CRASH=POD:PATTERN:VICTIM kills etcd in the pod VICTIM as soon as the traffic in either direction matches PATTERN.
+* KILL=POD:TEXT kills the calling command and all of its sessions when a line contains TEXT.
+* CRASH=POD:PATTERN:VICTIM kills etcd in the pod VICTIM as soon as the data matches PATTERN.
 """
 
 import json

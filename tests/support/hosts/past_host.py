@@ -147,8 +147,9 @@ class Host(ProtectedHost):
             forget_daily_keys(self.place / "state")
 
     def offered(self) -> list[int]:
-        """Return the revisions that `recover` offers to restore. This is normally just the revision of the selected
-        source. If the choice is ambiguous, `recover` suggests several commands, and the list has one revision for each.
+        """Return the revisions that `recover` offers to restore. There is normally only one, from the source that
+        `recover` selects. If it cannot decide between sources, it suggests a command for each, and all of their
+        revisions are returned.
         """
         if self.run("recover", "--plan", "--yes") != errors.SourceUnclear.kind.exit_status:
             return [self.plan()["revision_before"]]

@@ -22,7 +22,9 @@ MIB = 1 << 20
 DATABASE_BYTES = 24 * MIB
 _CLONE_NEWNS = 0x20000
 _NOTES_BYTES = 2 * MIB
-"""The amount of etcd's reserved disk space that a command's state files and the test client's writes may use."""
+"""How much of the disk space reserved for etcd may be used during a command. This allows for the command's state files
+and the test client's writes.
+"""
 
 
 def on_shared_disk(root: Path, peer: Peer, scene: Callable[[SharedDisk], None]) -> None:
@@ -112,8 +114,9 @@ class SharedDisk:
     def unharmed(self, what: str) -> Iterator[None]:
         """Assert that the block does not starve etcd of disk space.
 
-        The free space reserved for etcd must never shrink by more than `_NOTES_BYTES`, even briefly. If the reserve is
-        larger than that allowance, a client also writes throughout the block, and every write must succeed.
+        The free space reserved for etcd must never shrink by more than a small allowance (`_NOTES_BYTES`), even
+        briefly. A client also writes to etcd throughout the block, and every write must succeed. These writes are
+        skipped if the reserved space is no larger than the allowance.
         """
         least = self._free_reserve() - _NOTES_BYTES
         is_over = threading.Event()

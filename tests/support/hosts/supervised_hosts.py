@@ -416,7 +416,9 @@ class UnitHost(_ProcessHost):
 
     @property
     def is_start_pending(self) -> bool:
-        """Whether systemd would still be waiting for etcd to fork, and would kill it when the start timeout expires."""
+        """Whether the unit has `Type=forking` and etcd is running. etcd never forks, so systemd would still be waiting
+        for it to start, and would kill it when the start timeout expires.
+        """
         return self.process is not None and systemd_unit.read_service(HostFiles(self.root), UNIT).type == "forking"
 
     def _state(self) -> tuple[str, str]:

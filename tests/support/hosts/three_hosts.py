@@ -1,9 +1,11 @@
 """A simulated multi-node control plane with a temporary root per host, for testing `recover` across hosts.
 
-with Hosts(tmp_path, peer, 3) as hosts:            # three kubeadm hosts that form one etcd cluster
-    hosts.wait_ready()
-    hosts.power_cut()                              # kill all processes and keep them down
-    recover(hosts["cp1"], "--from", backup, ...)   # run the command as an operator would on that host
+Example:
+
+    with Hosts(tmp_path, peer, 3) as hosts:            # three kubeadm hosts that form one etcd cluster
+        hosts.wait_ready()
+        hosts.power_cut()                              # kill all processes and keep them down
+        recover(hosts["cp1"], "--from", backup, ...)   # run the command as an operator would on that host
 """
 
 import atexit
@@ -79,9 +81,9 @@ class Hosts:
 
         If `are_apart` is true, the hosts have different addresses and the same ports, as in a real cluster.
 
-        If `grows` is true, the cluster is bootstrapped as kubeadm does it: hosts join one at a time, and each manifest
-        lists only the members up to that host. Each host then has a separate address that the other hosts' certificates
-        do not cover.
+        If `grows` is true, the hosts join one at a time, as with kubeadm. Each manifest lists only its own host and the
+        hosts that joined earlier. Each host also has a separate address, for which the other hosts' certificates are
+        not valid.
         """
         authority, shared = trustme.CA(), Ports(*lasting_ports(4)) if are_apart else None
         self.planes = {

@@ -46,10 +46,9 @@ class Answer(NamedTuple):
 class Look(NamedTuple):
     """A summary of the output of the read-only commands `doctor` and `recover --plan`.
 
-    `advice` is the next command that `doctor` suggests, without the options that select the cluster. It is `decision`
-    if the operator must decide, and empty if the cluster is healthy.
-
-    `plan` is the planned action, such as `join cp2` or `bootstrap cp3`, or the error code if `recover --plan` fails.
+    * `advice`: the next command that `doctor` suggests, without the options that select the cluster. It is the string
+      "decision" if the operator must decide, and empty if the cluster is healthy.
+    * `plan`: the planned action, such as `join cp2` or `bootstrap cp3`, or the error code if `recover --plan` fails.
     """
 
     cause: str

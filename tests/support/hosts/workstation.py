@@ -25,8 +25,10 @@ def free_port() -> int:
 
 
 class Workstation:
-    """A test machine with an unprivileged user. The output of the last command is stored in the `said` attribute. The
-    embedded server listens on a free port (`port`), because tests must not use etcd's default port.
+    """A test machine with an unprivileged user.
+
+    * `said`: the output of the last command.
+    * `port`: a free port for the embedded server, because tests must not use etcd's default port.
     """
 
     def __init__(self, user: OrdinaryUser) -> None:

@@ -1,5 +1,5 @@
-"""Lets tests tolerate valid latency warnings from `doctor` when a busy machine slows etcd down. An independent test
-client decides whether etcd was slow.
+"""Prevents tests from failing when `doctor` correctly warns about latency because the test machine is busy. A separate
+client measures read latency to confirm that etcd really was slow.
 
     with timed_reads(plane.client):
         ...
@@ -57,8 +57,8 @@ class _Reads:
 
     @property
     def seconds(self) -> list[float]:
-        """The read latencies in seconds. Failed reads that began before the last outage are excluded, because they do
-        not reflect the machine's load.
+        """The read latencies in seconds. A failed read is only included if it began after the last outage, because
+        earlier failures do not reflect the machine's load.
         """
         return [*self._answered, *(seconds for begun, seconds in self._failed if begun > self._last_outage)]
 
@@ -105,8 +105,8 @@ def timed_reads(*members: Callable[[], Client]) -> Iterator[None]:
 
 
 def judged(report: Any) -> Any:
-    """Return the JSON report from `doctor`, ignoring slowness that is really due to a busy test machine. If the test's
-    own client also observed slow reads, a latency-related cause is removed from the report.
+    """Remove a latency-related diagnosis from the JSON report of `doctor` if the test's own reads were also slow, which
+    indicates a busy test machine. Return the resulting report.
     """
     if report["cause"] not in DELAYS or not any(are_slow(reads.seconds) for reads in _open_blocks):
         return report

@@ -134,8 +134,8 @@ def change_key(scene: Scene) -> None:
 def expire(scene: Scene) -> None:
     """Replace the host's certificates with expired ones.
 
-    The API server's etcd client certificate stays valid because the test connects with it. No manifest on this host
-    references it.
+    The API server's etcd client certificate is left valid, because the test connects with it. It is not part of the
+    host's configuration, since no manifest on this host references it.
     """
     own = {path: path.read_bytes() for path in scene.plane.path(PKI).glob("apiserver-etcd-client.*")}
     scene.plane.issue_certificates(datetime.now(UTC) - timedelta(days=1))

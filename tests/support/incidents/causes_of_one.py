@@ -19,11 +19,13 @@ REGISTRY = b"/registry/"
 
 
 class OneOfThree(NamedTuple):
-    """A failure scenario for one member of three.
+    """A scenario in which one of three members (cp3) fails.
 
-    `breaks` injects the fault into cp3 while it is stopped. After cp3 restarts, `doctor` must report `cause` there, and
-    its suggested command must repair the member unless `is_a_choice` is set. `in_log` is the text expected in etcd's
-    log, if any.
+    * `breaks` injects the fault while cp3 is stopped.
+    * `cause` is the diagnosis that `doctor` must report on cp3 after the restart.
+    * `in_log` is the text expected in etcd's log, if any.
+
+    The command that `doctor` suggests must repair the member, unless the operator has to make a choice (`is_a_choice`).
     """
 
     number: int
@@ -186,8 +188,8 @@ def use(plane: ControlPlane, peer: Peer) -> None:
 
 
 CAUSES = (
-    # This case must come first. The other cases can make cp3 rejoin with a new member ID. After that, etcd would start
-    # successfully on the emptied disk and log a different message.
+    # This case must come first because it depends on cp3's original member ID. The other cases can make cp3 rejoin with
+    # a new ID, after which etcd would start successfully on the emptied disk and log a different message.
     OneOfThree(30, "emptied in a running cluster", lose_disk, "database-damaged", "has already been bootstrapped"),
     OneOfThree(29, "disk went back", go_back, "data-apart", "out of range", without_log=False),
     OneOfThree(31, "emptied and other members named", lose_disk_and_members, "database-damaged", "validating peerURLs"),

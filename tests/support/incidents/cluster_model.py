@@ -60,16 +60,16 @@ class Condition(Enum):
     CUT_OFF = auto()
     """The member is running with intact data, but a firewall rejects its connections."""
     ISOLATED = auto()
-    """The member is blocked by a firewall as in `CUT_OFF`, but backstay can still connect. This happens when backstay
-    runs in a Job next to the pod.
+    """A firewall blocks the member as in `CUT_OFF`, but backstay can still connect to it. This happens when backstay
+    runs in a Job next to the member's pod.
     """
     HALF_CUT = auto()
     """The member is healthy but cannot reach one other follower."""
     NEVER_RAN = auto()
     LEARNER = auto()
     UNMARKED = auto()
-    """The member has a write that the other members have lost, as in `AHEAD`, but it crashed before its WAL marked that
-    write as committed.
+    """The member has a write that the other members have lost. Unlike in `AHEAD`, it crashed before marking that write
+    as committed in its WAL.
     """
     DEPOSED = auto()
     """The member was a leader without quorum. Its last entry was never acknowledged and has been superseded by a later leader."""
@@ -85,8 +85,8 @@ class Condition(Enum):
     SALVAGED = auto()
     """The member's database is corrupt and the start of its WAL is missing, so its revisions were estimated during salvage."""
     UNREADABLE = auto()
-    """As with `SALVAGED`, the database is corrupt and the start of the WAL is missing. Here, the WAL can only be
-    replayed on top of the backup.
+    """The member's database is corrupt and the start of its WAL is missing. Unlike in `SALVAGED`, the WAL can only be
+    used by replaying it on top of the backup.
     """
     COMPACTED = auto()
     """The member is stopped. It has compacted every revision that it has in common with the other members, so none is
@@ -120,8 +120,8 @@ class Backup(Enum):
 
     # Rare cases.
     HELD = auto()
-    """The backup can only be read with a private key, and no host has a summary of its contents (a fingerprint). If
-    data was lost, the backup is also under a retention hold.
+    """Nothing is known about the backup's contents without a private key, because no host has a summary of them. If the
+    cluster has lost data, the backup is also protected from deletion by a hold.
     """
     ARCHIVE = auto()
     """The backup is accompanied by a change archive, which can be read only with a private key."""
@@ -160,8 +160,8 @@ class Host:
 
 @dataclass(frozen=True)
 class World:
-    """The actual state of a simulated cluster. Its backup is stored on the first reachable host and contains the data
-    of the `OLD` history.
+    """The actual state of a simulated cluster. The cluster's backup is stored on the first reachable host and contains
+    the writes listed in `OLD`.
     """
 
     hosts: tuple[Host, ...]
@@ -205,8 +205,8 @@ class World:
 
     @property
     def has_lost_backup(self) -> bool:
-        """Whether the members have lost their data and a backup, or a data directory that was moved aside, exists as
-        evidence of that loss.
+        """Whether the members have lost their data and there is evidence of the loss. The evidence is either a backup
+        or a data directory that was moved aside.
         """
         return self.store is Store.EMPTIED and self.backup is not Backup.NONE
 
@@ -250,8 +250,8 @@ def keys_of(history: History) -> frozenset[str]:
 
 
 def seen_by_hosts(world: World, *, reads_sources: bool = True, has_hashes: bool = True) -> ClusterState:
-    """Return the cluster state as seen by `recover --hosts` or `recover --statefulset`. If `reads_sources` is false,
-    return what `doctor` sees with the same options.
+    """Return the cluster state as seen by `recover` with `--hosts` or `--statefulset`. Set `reads_sources` to false to
+    get the state as seen by `doctor`, which does not read the recovery sources.
     """
     revision = max((len(host.history) + 1 for host in world.majority), default=0) if has_hashes else 0
     members = tuple(_member(world, host, revision, is_examined=host in world.answering) for host in world.hosts)
@@ -264,11 +264,11 @@ def seen_by_hosts(world: World, *, reads_sources: bool = True, has_hashes: bool 
 
 
 def seen_from(world: World, here: Host, *, has_lists: bool = True) -> ClusterState:
-    """Return the cluster state as `doctor` and `recover` would see it from the host `here`. These commands read the
-    keys of healthy members, but not the values.
+    """Return the cluster state as seen by `doctor` and `recover` when they run locally on the host `here`. They read
+    the keys of healthy members, but not the values.
 
-    If etcd requires a password, the commands may not even be able to read the member lists of the other members. Set
-    `has_lists` to false to simulate this.
+    Set `has_lists` to false to simulate a password-protected etcd, where the commands may be unable to read the other
+    members' member lists.
     """
     own, serving = _member(world, here, 0, is_examined=True), [host for host in world.hosts if world.serves(host)]
     asked = tuple(_member(world, host, 0, is_examined=False) for host in serving)
@@ -288,9 +288,8 @@ def seen_from(world: World, here: Host, *, has_lists: bool = True) -> ClusterSta
 def seen_by_doctor(world: World, here: Host) -> ClusterState:
     """Return the cluster state as seen by `doctor` on the host `here`.
 
-    `doctor` sees two things that `seen_from` does not include:
-    * the status of members that have no leader
-    * the data loss (history break) of a wiped member that has bootstrapped a new cluster
+    This extends the result of `seen_from` with two things that `doctor` also detects: the status of members that have
+    no leader, and the data loss on a wiped member that has bootstrapped a new cluster.
     """
     state = seen_from(world, here)
     own, *others = state.members
@@ -307,11 +306,8 @@ def seen_by_doctor(world: World, here: Host) -> ClusterState:
 
 
 def seen_with_votes(world: World, founder: Host) -> tuple[ClusterState, Source]:
-    """Return the cluster state and the recovery source as seen by `founder`, the host that bootstraps the recovered
-    cluster.
-
-    At this point, every reachable host has stopped its etcd and reported its status to the founder. The founder
-    recovers from its own data.
+    """Return the cluster state and the recovery source as seen by the host `founder` when it bootstraps the recovered
+    cluster from its own data. By then, every reachable host has stopped its etcd and reported its status to that host.
     """
     lines = (_member(world, host, 0, is_examined=host in world.answering) for host in world.hosts)
     members = tuple(
@@ -420,8 +416,8 @@ def _list(world: World) -> tuple[Member, ...]:
 def _log(world: World, host: Host) -> RaftLog:
     """Return the member's simulated Raft log.
 
-    Monitoring requests add entries even to an empty etcd, so a wiped cluster is given a longer log than the old
-    members.
+    A wiped cluster is given a longer log than the old members. This is realistic because monitoring requests add
+    entries even to an empty etcd.
     """
     if host.condition in (Condition.ALONE, Condition.FOUNDED_ALONE):
         return RaftLog(EntryId(1, 2))
@@ -463,8 +459,8 @@ def _own_source(world: World, host: Host) -> Source:
 
 
 def _other_sources(world: World) -> list[Source]:
-    """Return the sources that a recovery could use besides the members' current data. If a host has no backups and its
-    etcd has suffered a mass deletion, the revision before the deletion is one such source.
+    """Return the recovery sources other than the members' current data. On a host without backups, these include etcd's
+    own data as of the revision before a mass deletion, if there was one.
     """
     first = world.answering[0]
     drained = (host for host in world.answering if host.history[-1:] == (DELETION,))

@@ -72,8 +72,8 @@ OTHER_URL = "https://10.0.0.2:2379"
 
 
 def own_files(*peers: str, cluster: int = 1, revision: int = 900, last: int = 1000, **changes: Any) -> StoredFacts:
-    """Return the facts for the intact data files of member 2, which is stopped. `peers` are the peer URLs of members 2,
-    3 and so on.
+    """Return what `doctor` would read from the intact data files of member 2 while it is stopped. `peers` are the peer
+    URLs of members 2, 3 and so on.
     """
     contents = Contents(members=[RaftMember(MemberId(number), (url,), "named") for number, url in enumerate(peers, 2)])
     inspection = SimpleNamespace(
@@ -106,7 +106,9 @@ def flags(**changes: str) -> Facts:
 
 
 def down(*, live: Any = None, **changes: Any) -> Facts:
-    """Return the facts for a host whose etcd is not running. `changes` overrides installation fields or other facts."""
+    """Return the facts that `doctor` would collect on a host whose etcd is not running. Keyword arguments override
+    individual facts or fields of the `Installation`.
+    """
     given = {name: changes.pop(name) for name in list(changes) if name not in Installation.__dataclass_fields__}
     installation = replace(INSTALLATION, **changes)
     return facts(processes=(), listeners=(), live=live, installation=installation, **given)

@@ -221,8 +221,10 @@ def copy(source: Path, target: Path) -> None:
 
 
 def script(chance: random.Random) -> list[list[str]]:
-    """Generate a random sequence of recovery commands issued by several administrators. Most of the votes
-    (`--stand-by --for`) choose the same host to bootstrap the new cluster, but some votes arrive too late.
+    """Generate a random sequence of recovery commands issued by several administrators.
+
+    A host votes for the host that should bootstrap the new cluster by running `--stand-by --for`. Most votes go to the
+    same host, but some are cast too late.
     """
     chosen, rival, _ = chance.sample(NAMES, 3)
     votes = [[name, "--stand-by", "--for", chance.choice((chosen, chosen, chosen, rival))] for name in NAMES]
@@ -295,7 +297,8 @@ def finish(hosts: Elections, type_on: Any, others: Any, chance: random.Random) -
                 type_on(name, "--stand-by", "--for", founder, *others(name))
         if type_on(founder, "--from", str(hosts.planes[founder].data), *others(founder)) == 0:
             return
-        # The command also fails if the recovery was already started. Its error then suggests `--resume`, so try that.
+        # The previous command may have failed because this recovery had already been started. Its error then suggests
+        # `--resume`, so try that.
         if type_on(founder, "--resume") == 0:
             return
     raise AssertionError("no host founds a cluster, and nothing is in the way")

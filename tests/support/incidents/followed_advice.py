@@ -84,11 +84,11 @@ class Administrator:
             self._require(not _ALL_CLEAR.search(said), f"doctor {option} calls a dead etcd all right")
 
     def _ask_around(self) -> tuple[Host, Report, str]:
-        """Run `doctor` on the affected host, and then on any other host where its suggested NEXT command says to run
-        `doctor`.
+        """Run `doctor` on the affected host, and follow its advice for as long as it suggests running `doctor` on
+        another host.
 
-        Return a host, the last report and that report's NEXT command. If the command modifies anything, the returned
-        host is the one on which it must run. Otherwise, it is the last host that was diagnosed.
+        Return (host, final report, suggested command). The host is where the suggested command must run or, if that
+        command is read-only, where `doctor` last ran.
         """
         host, asked = self._site.subject, []
         while True:
@@ -113,8 +113,9 @@ class Administrator:
         if not self._incident.faults:
             errors = [each["code"] for each in report["findings"] if each["severity"] == "error"]
             if self._incident.probe == "peer-port-refused" and host is self._site.subject and self._site.others:
-                # If the peer port refuses connections, `doctor` should report a firewall problem instead of treating it
-                # as a failed probe. This does not apply to an unresponsive port, which still accepts connections.
+                # A refused connection to the peer port indicates a firewall, so `doctor` must report it as a real
+                # problem rather than as a failed probe. An unresponsive port is different, because it still accepts
+                # connections.
                 self._require(errors == ["not-healthy"], f"a firewall gets the errors {errors}")
                 self._require(f"{host.name} cannot connect" in report["sentence"], "the closed port is not named")
             else:
@@ -163,8 +164,8 @@ class Administrator:
             return host.answer(program, *arguments)
         before = files_below(host.root)
         more = {"doctor": ("--yes", *DOCTOR[1:]), "recover": ("--yes", "--quiet")}.get(arguments[0], ())
-        # Make the mock systemctl respond again for this command. Commands that modify the host wait for systemd
-        # indefinitely, so they would otherwise hang.
+        # Do not simulate an unresponsive systemctl during this command. Commands that modify the host wait for systemd
+        # indefinitely, so the test would hang.
         with self._probe_blocked(host, self._incident.probe.replace("systemctl-silent", "all-answer")):
             printed = host.backstay(*arguments, *more)
         if "--fix" in arguments:
@@ -219,8 +220,8 @@ class Administrator:
     def _require_same_files(self, host: Host, before: dict[str, object], after_what: str) -> None:
         after = files_below(host.root)
         changed = sorted(name for name in before.keys() | after.keys() if before.get(name) != after.get(name))
-        # Allow new files under /var/lib. If etcd was started, it created a data directory there. That directory may
-        # have been moved aside, but it must not be deleted.
+        # Allow new files under /var/lib, because etcd creates a data directory there when it starts. backstay may move
+        # that directory aside, but must not delete it.
         changed = [name for name in changed if name in before or not name.startswith("var/lib/")]
         self._require(not changed, f"files differ after {after_what}: {changed}")
 

@@ -36,8 +36,8 @@ SETUPS: dict[str, type[Host]] = {"pod": PodHost, "unit": UnitHost, "container": 
 RELEASES = ("3.5.35", "3.6.16", "3.7.3")
 VALUE = "acknowledged-{:03}"
 _SETTLE_SECONDS = 2.0
-"""How long to wait for an etcd that neither becomes healthy nor exits. On a slow machine `doctor` may see it while it
-is still starting, which must also be harmless.
+"""How long to wait for an etcd that neither becomes healthy nor exits. On a slow machine, etcd may still be starting
+when `doctor` runs, and `doctor` must not cause harm in that case either.
 """
 
 
@@ -155,7 +155,10 @@ def _nothing(site: Site) -> None:
 @dataclass(frozen=True, slots=True)
 class Fault:
     """A fault to inject into one host. `before` runs while the member is still healthy, and `after` runs once it has
-    stopped. Faults that share any of their `parts` are not combined.
+    stopped.
+
+    `parts` lists what the fault affects, separated by spaces. Two faults are never combined if they affect the same
+    part.
     """
 
     parts: str
@@ -378,9 +381,7 @@ FAULTS = {
     "40-start-pending": Fault("unit-type", _make_unit_wait_for_fork, setups=("unit",)),
 }
 _DRAWN_APART = ("40-start-pending",)
-"""Faults that only `generate_with` uses. They are excluded from `generate` because adding them would change the test
-cases that it produces.
-"""
+"""Faults that `generate` skips, because adding them would change its existing test cases. Only `generate_with` uses them."""
 
 
 # --- Faults that make a probe fail ----------------------------------------------------------------------------------
@@ -392,8 +393,8 @@ PROBES = (
 
 
 def closed_urls(probe: str, site: Site) -> list[str]:
-    """Return the URLs to block for `probe`, or an empty list if it does not test a port. These are the other members'
-    URLs, or the host's own URLs in a single-member cluster.
+    """Return the URLs that must be blocked to make `probe` fail, or an empty list if the probe does not use a port. The
+    URLs belong to the other members or, in a single-member cluster, to the host itself.
     """
     planes = [host.plane for host in site.others or site.hosts]
     return [plane.endpoint for plane in planes if "client-port" in probe] + [

@@ -1,7 +1,9 @@
 """A real three-member etcd cluster under continuous writes, with faults that make it slow or unstable.
 
-with ill_cluster(tmp_path, peer) as cluster, cluster.slow_disk("cp2", 0.3):
-    ...     # the fault has taken effect and is still active
+Example:
+
+    with ill_cluster(tmp_path, peer) as cluster, cluster.slow_disk("cp2", 0.3):
+        ...     # the fault has taken effect and is still active
 """
 
 import contextlib
@@ -108,7 +110,9 @@ class IllCluster:
 
     @contextmanager
     def first_pause(self, name: str) -> Iterator[None]:
-        """Pause the member repeatedly. The block starts during the first pause, before the pauses have left any evidence."""
+        """Suspend the member's process repeatedly during the block. The block starts during the first suspension, when
+        there is not yet any evidence of a stall.
+        """
         pid = self.pid(name)
         assert pid
 
@@ -133,9 +137,9 @@ class IllCluster:
     def large_lists(self, name: str) -> Iterator[None]:
         """Overload a member with concurrent bursts of large range reads.
 
-        Bursts are needed because on a busy machine individual clients are too slow to stress etcd. Keys are added until
-        etcd logs slow requests, because a fast machine handles small lists easily. The reads are sorted and limited, so
-        etcd must load all keys while the responses stay small.
+        The reads are sorted and limited, so that etcd must load all keys while the responses stay small. The load has
+        to work on any machine. On a busy machine, individual clients are too slow to stress etcd, so the reads are sent
+        in bursts. A fast machine handles small ranges easily, so keys are added until etcd logs slow requests.
         """
         plane = self.hosts[name]
         keys = 0

@@ -38,11 +38,11 @@ RECORDED: Mapping[str, tuple[Mapping[str, Any], ...]] = {
         {"slow_round_trips": {"2": 3}},
     ),
 }
-"""Counter increases recorded from etcd 3.4.23 and 3.5.1 on a busy machine, with the fault injected into the second
-member.
+"""The increases in etcd's counters for each fault, recorded from etcd 3.4.23 and 3.5.1 on a busy machine. Each fault
+was injected into the second member.
 
-The recording did not break round trips down by peer and had no count at 0.25 s, so those values were derived from the
-injected fault.
+Two kinds of values were not recorded and are derived from the injected fault: the slow round trips per peer, and the
+number of syncs that took over 0.25 s.
 """
 
 

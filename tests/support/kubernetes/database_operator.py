@@ -39,8 +39,8 @@ _WATCHED = (
     *(name[0] for name in WEBHOOKS),
 )  # fmt: skip
 _CHECKED = {"annotations": {f"{GROUP}/checked": "yes"}}
-"""The annotation that the mutating webhook adds. The test also sets it explicitly on some objects, because they may be
-created while the webhook configuration is missing.
+"""The annotation that the mutating webhook adds. Some objects may be created while the webhook configuration is
+missing, so the test sets the annotation on them itself.
 """
 CLAIM = {"accessModes": ["ReadWriteOnce"], "storageClassName": "manual", "resources": {"requests": {"storage": "1Gi"}}}
 

@@ -48,8 +48,8 @@ class ClusterCli:
         return exported.stderr
 
     def wait_until_nothing_is_lost(self, snapshot: Path, *options: str) -> dict[str, Any]:
-        """Poll `kube lost` until the controllers have caught up and nothing is lost, then return its result. On
-        timeout, fail with the remaining differences.
+        """Poll `kube lost` until it reports no changes other than newly created objects, and return its result. This
+        gives the controllers time to catch up. On timeout, fail with the remaining differences.
         """
         deadline = time.monotonic() + SETTLE_SECONDS
         while True:

@@ -1,9 +1,11 @@
 """Generates concurrent write load on a real API server, and extracts errors from the logs of Kubernetes components.
 
-create_all(api, CONFIGMAPS, names, workers=6)
-with Load(api, CONFIGMAPS, workers=6) as load:  # writes until the block exits, ignoring failures
-    ...
-load.written                                    # name -> value of each acknowledged write
+Example:
+
+    create_all(api, CONFIGMAPS, names, workers=6)
+    with Load(api, CONFIGMAPS, workers=6) as load:  # writes until the block exits, ignoring failures
+        ...
+    load.written                                    # name -> value of each acknowledged write
 """
 
 import http.client

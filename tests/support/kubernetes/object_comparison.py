@@ -57,8 +57,8 @@ def lasting(name: Name, each: Json) -> Json:
     generation = metadata.get("generation")
     for field in ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields", "generateName"):
         metadata.pop(field, None)
-    # Ignore this annotation because it depends on timing: the Deployment controller adds it after numbering a
-    # ReplicaSet before seeing the older ones. The final revision number is still compared.
+    # Ignore this annotation because it depends on timing. The Deployment controller only adds it if it assigns a
+    # revision to a ReplicaSet before it has seen the older ReplicaSets. The final revision number is still compared.
     metadata.get("annotations", {}).pop("deployment.kubernetes.io/revision-history", None)
     if name[0].startswith("persistentvolume"):
         each["status"] = status["phase"]

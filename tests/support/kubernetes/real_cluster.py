@@ -28,8 +28,8 @@ FIGURES = "figures"
 _SHORT_LIVED = re.compile(
     r"/registry/(events|leases|masterleases|pods|apiextensions|secrets/kube-system/(bootstrap|kubeadm-certs))|compact_rev_key"
 )
-"""Matches keys that are ignored when looking for lost data. Kubernetes creates and deletes most of them automatically,
-such as bootstrap tokens.
+"""Matches the keys to ignore when checking for lost data. Most of them belong to objects that Kubernetes creates and
+deletes automatically, such as bootstrap tokens.
 """
 _TIMED_REQUESTS = (
     "api '/readyz?request=[1-9999]' --rate 3/s --output /dev/null --no-show-error "
@@ -70,8 +70,8 @@ class Host:
         self.readiness = READY
 
     def type(self, page: str, command: str, more: str = "", *, status: tuple[int, ...] = (0,), **own: str) -> Result:
-        """Run a command that must appear on the documentation page `page`, with `more` appended. `own` maps placeholder
-        names in the command to the test's values.
+        """Run a command from the manual, after checking that it appears on the page `page`. `more` is appended to the
+        command, and any extra keyword arguments replace its placeholders.
         """
         assert command in (ROOT / page).read_text("utf-8"), f"{page} does not print `{command}`"
         for printed, ours in own.items():
@@ -83,8 +83,8 @@ class Host:
     def type_until_quiet(self, page: str, command: str, more: str = "") -> Result:
         """Repeat a `doctor` command until it exits with status 0.
 
-        The test times its own requests in the meantime. If they were all fast and successful, a problem reported by
-        `doctor` is a false alarm and fails the test.
+        The test measures its own API requests during each attempt. If `doctor` reports a problem although those
+        requests were fast and successful, the test fails because of the false alarm.
         """
         deadline = time.monotonic() + WAIT_SECONDS
         while True:

@@ -109,9 +109,8 @@ class Client:
 
     @contextlib.contextmanager
     def disaster(self, allowed_since: datetime) -> Iterator[None]:
-        """Pause writes during the block and treat writes since `allowed_since` as acceptable losses.
-
-        Writes are paused because a new write could mask a lost one.
+        """Pause writes during a simulated disaster, because a new write could mask a lost one. Writes made since
+        `allowed_since` are allowed to be lost.
         """
         with self._turn:
             self._ledger = [entry for entry in self._ledger if entry[0] < allowed_since]

@@ -95,8 +95,8 @@ class Cluster:
         return [machine.name for machine in self.members if _etcdctl(machine, "endpoint health").status == 0]
 
     def await_disconnect(self) -> None:
-        """Wait until the two remaining members are connected only to each other. This takes real time, because etcd
-        does not use the simulated clock.
+        """Wait until the two remaining members have noticed that the third is disconnected. This takes real time,
+        because etcd does not use the simulated clock.
         """
 
         def peers_of(machine: Machine) -> int:

@@ -177,7 +177,9 @@ def compact_between_runs(life: Installation) -> None:
 
 
 def lose_spools(life: Installation) -> None:
-    """Delete the spooled archive batches on every machine, then delete the entire spool directories while etcd is compacted."""
+    """Simulate two losses of the local queue of archive batches (the spool) on every machine. The first deletes only
+    the batches. The second deletes the whole directory and compacts etcd before archiving resumes.
+    """
     for part in ("runs", ""):
         life.let_client_write()
         life.user.let_timers_fire(2, 2)
@@ -378,8 +380,8 @@ BROKEN_BY: dict[str, dict[str, object]] = {
     "storage-away": {"backups_work": False},
     "overwritten-key": {"backups_work": False},
 }
-"""The effects that the test must declare for each incident, because the checker of backstay's messages
-(`tests.support.referee`) cannot observe them.
+"""The effects of each incident that the output checker (`tests.support.referee`) cannot observe for itself, so that the
+test has to declare them.
 """
 ACCIDENTS: dict[str, Callable[[Installation], AbstractContextManager[None]]] = {
     "deleted-namespace": deleted_namespace,

@@ -1,5 +1,5 @@
-"""Checks the fourth guarantee of the lifecycle test: backstay does not use the disk space reserved for etcd, and the
-manual lists every file that it leaves on a host.
+"""Checks the fourth guarantee of the lifecycle test: backstay does not use the disk space reserved for etcd, and every
+file that backstay leaves on a host is listed in the manual.
 """
 
 import contextlib
@@ -17,7 +17,9 @@ from tests.support.life.machine import USER, Machine
 from tests.support.samples.released_program import ROOT
 
 MARK = "marked-Vq7xK2mZp9Lw4Rt8"
-"""A canary value stored in a Secret. It is also stored in a ConfigMap, because the API server may encrypt Secrets."""
+"""A canary value that reveals plaintext cluster data in files. It is stored in both a Secret and a ConfigMap, because
+the API server may encrypt Secrets.
+"""
 _SEARCHED = ("/var/lib", "/var/tmp", "/var/log", "/tmp", "/dev/shm", "/run", "/home", "/mnt")
 _SEARCHED_SETTINGS = ("/etc/backstay", "/etc/kubernetes", "/etc/systemd/system")
 _OF_OTHERS = (
@@ -38,8 +40,8 @@ _NOTES_BYTES = 2 << 20
 
 
 class Row(NamedTuple):
-    """A path pattern from the manual's table of files. `is_plain` allows plaintext values there, and `is_unfinished`
-    marks temporary files.
+    """A path pattern from the manual's table of files. `is_plain` is true if matching files may contain plaintext
+    values, and `is_unfinished` is true if they are temporary.
     """
 
     pattern: str
@@ -90,8 +92,10 @@ def _is_within(name: str, pattern: str) -> bool:
 
 @contextlib.contextmanager
 def watched_reserve(machines: Iterable[Machine]) -> Iterator[list[str]]:
-    """Monitor disk space during the block, and yield a list of machine names. A machine is added, and monitoring stops,
-    if the free space reserved for etcd shrinks by more than `_NOTES_BYTES`, even briefly.
+    """Detect whether anything uses the disk space reserved for etcd during the block.
+
+    Yields an initially empty list. If a machine's reserved space shrinks by more than a small allowance
+    (`_NOTES_BYTES`), even briefly, the machine's name is added to the list and monitoring stops.
     """
     disks = {machine.name: machine.path("/var/lib") for machine in machines}
     before = {name: _free_reserve(disk) for name, disk in disks.items()}

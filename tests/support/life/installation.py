@@ -62,10 +62,10 @@ class Installation:
         ]["token"]
 
     def hear(self, *, is_accident: bool, **known: Any) -> None:
-        """Check that backstay's messages match the real state of the cluster. The test's referee checks the messages
-        from one scheduled run and from commands run on one member.
+        """Check that backstay's messages match the real state of the cluster. The check covers one scheduled run and
+        the reporting commands on one member.
 
-        `known` tells the referee what an incident has broken.
+        Keyword arguments tell the output checker (the referee) what an incident has broken.
         """
         self.referee.new_alerts()  # Discard the alerts from earlier steps.
         ordinary = {} if is_accident else {"has_lost_data": False, "full_disks": ()}
@@ -88,8 +88,8 @@ class Installation:
             self.site.wait_until("10:00")
 
     def set_up(self, *, is_released: bool) -> None:
-        """Install, configure and deploy backstay. Earlier releases do not save credentials in `config init`, so
-        `deploy` needs them again.
+        """Install, configure and deploy backstay. If an earlier release is being installed (`is_released`), the
+        credentials are passed to `deploy` as well, because its `config init` does not save them.
         """
         for machine in self.cluster.members:
             machine.install_backstay(self.source)
@@ -127,7 +127,9 @@ class Installation:
             )
 
     def accept_keys_elsewhere(self) -> None:
-        """If the API server runs separately, acknowledge the warning about its encryption key by running the suggested command."""
+        """Acknowledge the warning about the API server's encryption key by following backstay's advice. This is only
+        needed if the API server runs on a separate machine and encrypts Secrets.
+        """
         if self.setup.is_apart and self.setup.is_encrypted:
             self.user.paste_advice()
             self.user.sleep()
@@ -176,8 +178,8 @@ class Installation:
         self.user.type(f"{hosts} --from '{self.far}' --identity {SAFE}/recovery-far.txt", with_credentials=True)
 
     def _recover_from_plain_files(self) -> None:
-        """Recover from plain backup files. They hold one machine's control-plane files, so the other machines then join
-        using kubeadm.
+        """Recover from plain backup files. They contain the control-plane files of only one machine, so that machine is
+        recovered first and the others then join it using kubeadm.
         """
         archives = sorted(self.site.nas.glob("etcd/*.files.tar.age"))
         require(archives, "OK is false: the plain copy has no certificates")
@@ -194,8 +196,8 @@ class Installation:
             self.deploy()
 
     def _supply_api_server(self) -> None:
-        """Reinstall the API server on its separate machine. `status` reported that the API server's files are not
-        backed up, so the user has kept a copy of them.
+        """Reinstall the API server on its separate machine from the user's own copy of its files. The user kept that
+        copy because `status` warned that the files are not backed up.
         """
         require(
             self.user.keeps_keys_elsewhere or not self.setup.is_encrypted,

@@ -173,9 +173,10 @@ class Machine:
         )
 
     def start_daemon(self, words: Sequence[str], variables: Mapping[str, str], **more: Any) -> subprocess.Popen[bytes]:
-        """Start a command like `start`, but return the command's own process so that it can be signalled.
+        """Start a command on the machine and return its process, so that it can be signalled directly.
 
-        `start` returns nsenter, which forks to enter a PID namespace.
+        The `start` method cannot be used for this, because it returns the nsenter process, which forks to enter the PID
+        namespace.
         """
         entry = ["nsenter", f"--target={self.pid}", "--net", "--mount", "--uts"]
         libc = ctypes.CDLL(None)

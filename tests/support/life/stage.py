@@ -10,10 +10,10 @@ from tests.support.referee.hearing import CONSOLE_PAGE
 
 
 class LifeStage:
-    """The referee's interface to a lifecycle test.
+    """An adapter that gives the output checker (the referee) access to a lifecycle test.
 
-    `doctor` runs without two checks. The clock check is skipped because only backstay uses the simulated clock. The
-    stall check is skipped because its result depends on the test machine.
+    `doctor` skips its clock check because only backstay uses the simulated clock. It also skips its stall check, whose
+    result depends on the test machine.
     """
 
     doctor = "sudo backstay doctor --skip clock,stalls"

@@ -37,7 +37,9 @@ _COMMAND = re.compile(
     r"(?:(?<=`)|(?<=  )|(?<=: )|^)((?:sudo (?:--\S+ )?)?(?:backstay|systemctl) [a-z][^`\n]*)", re.MULTILINE
 )
 _NO_ADVICE = re.compile(r"backstay (run|archive)$|recipient test")
-"""Matches commands in the output that are not advice: long-running commands, and the key test that `status` always recommends."""
+"""Matches commands in backstay's output that do not fix a problem: long-running commands, and `recipient test`, which
+`status` always recommends.
+"""
 _SECTION = "[clusters.etcd]\n"
 _SETTING = re.compile(r"`?(keys_elsewhere = true)")
 _KIT = re.compile(r"(?<=--root-key )recovery-\w+\.txt")
@@ -175,7 +177,7 @@ class User:
 
     def find_alarms(self) -> list[tuple[Machine, Screen]]:
         """Run `status` and `doctor`, and return the results that have a non-zero exit status. If `doctor` reports an
-        error, the `status` results are omitted, because etcd has to be fixed before any backup problems are.
+        error, only its result is returned, because etcd must be fixed before its backups.
         """
         first, is_alone = self._cluster.members[0], len(self._cluster.members) == 1
         statuses = [(machine, self._look_at_status(machine)) for machine in self._cluster.members]
@@ -238,11 +240,11 @@ class User:
                 self._site.note(f"ALERT {alert['state']}: {alert['text']}")
 
     def _await_archive(self) -> None:
-        """Wait for a new archive batch after the clock has jumped. Until one is written, the archive appears to have
-        stalled. During an incident, the wait may time out.
+        """Wait for a new archive batch after the clock has jumped, because the archive appears to have stalled until
+        one is written. During an incident, the wait may time out.
 
-        The archiver reads the clock only once per second, so a batch written just after the jump may still carry the
-        earlier time.
+        Batches written just after the jump are ignored. The archiver reads the clock only once per second, so they may
+        still carry the earlier time.
         """
         jumped, mounts = time.time() + 2, self._cluster.members[0].path("/mnt")
 
@@ -264,8 +266,8 @@ class User:
 
 
 def _advice_in(screen: Screen) -> list[str]:
-    """Return the settings and corrective commands suggested in a command's output. Among the commands, the NEXT command
-    from `doctor` comes first.
+    """Return the advice in a command's output: first the suggested settings, then the command on the NEXT line of
+    `doctor`, then any other corrective commands.
     """
     next_step = "".join(re.findall(r"^NEXT:.*\n", screen.text, re.MULTILINE))
     lines = (without_note(line).strip() for line in _COMMAND.findall(next_step + screen.text))

@@ -20,8 +20,10 @@ QUESTIONS = ("key-unavailable", "source-unclear")
 
 
 def printed_commands(text: str) -> Iterator[str]:
-    """Yield the first backstay command of each suggested next step, if it can be run as is, has no prerequisites and
-    does not run indefinitely.
+    """Yield the runnable backstay commands that `text` suggests as next steps.
+
+    Only the first command of each step is considered. It is skipped if it contains a placeholder, depends on other work
+    being done first, or runs indefinitely.
     """
     for step in _LABELLED.findall(text):
         words = " ".join(without_note(step).split())

@@ -69,9 +69,10 @@ class Referee:
         *,
         runs_timer: bool = True,
     ) -> list[Statement]:
-        """Trigger a scheduled run unless `runs_timer` is false, then check what backstay reports. This covers the new
-        alerts and the output of each reporting command in `speakers`, run on each of `hosts` (by default all hosts).
-        Return the collected statements.
+        """Check what backstay reports against the known facts, and return the collected output.
+
+        A scheduled run is triggered first, unless `runs_timer` is false. The check then covers the new alerts and the
+        output of the reporting commands (`speakers`) on each of `hosts`, which defaults to all hosts.
         """
         if runs_timer:
             self._stage.run_timer()
@@ -127,8 +128,8 @@ class Referee:
         return Statement(speaker=speaker, host=about, time=self._stage.now(), text=text, line=line)
 
     def _try_advice(self, said: Statement, hosts: Sequence[str], tried: set[tuple[str, str]]) -> None:
-        """Try each command that a statement suggests, using `--dry-run` for commands that make changes. The advice may
-        refer to another of the `hosts`.
+        """Run each command that backstay's output suggests, to check that it works. Commands that make changes are run
+        with `--dry-run`. If the advice specifies one of `hosts`, the command runs on that host.
         """
         for line in printed_commands(said.text):
             if said.speaker is Speaker.DOCTOR and _is_doctor(line):
@@ -160,8 +161,8 @@ def page_text(page: str) -> str:
 
 
 def _named_host(text: str, line: str, hosts: Sequence[str]) -> str:
-    """Return the host on which the advice in `text` says to run the command `line`, or an empty string if it names none
-    of `hosts`. A host name also matches if it is followed by a suffix in the text.
+    """Return the host on which the advice in `text` says to run the command `line`, or an empty string if it is not one
+    of `hosts`. The name in the text may have a suffix, such as a domain.
     """
     words = " ".join(text.split())
     return next((host for host in hosts if re.search(rf"{re.escape(line)}` on {re.escape(host)}\b", words)), "")

@@ -49,8 +49,10 @@ def false_sentences(said: Statement, truth: Truth) -> list[str]:
 
 
 def _all_clears(said: Statement, truth: Truth) -> Iterator[str]:
-    """Yield a message for each claim that everything works when it does not. Such a claim by `status`, the console or
-    an alert covers etcd and its backups. A claim by `doctor` also covers kubectl.
+    """Yield a message for each false claim that everything works.
+
+    An all-clear from `status`, the console or an alert is false if etcd or its backups are broken. An all-clear from
+    `doctor` is also false if kubectl does not work.
     """
     hosts = [said.host] if said.host else truth.hosts
     broken = []

@@ -44,10 +44,11 @@ def golden_host(archive: Path, directory: Path, capsys: pytest.CaptureFixture[st
 
 
 def replace_root_key(place: Path, root: SigningKey) -> None:
-    """Replace a repository's root key with `root`, because most golden repositories have no recovery kit.
+    """Replace a repository's root key with `root`. This is needed because most golden repositories have no recovery
+    kit, so their original root key is unavailable.
 
-    The documents signed by the root key are signed again, which is safe because no other file depends on their exact
-    bytes.
+    The files that the old key signed are signed again with the new key. This is safe because no other file depends on
+    their exact bytes.
     """
     previous = ""
     for path in (*sorted(place.glob("trust/*")), place / "backstay.json", *place.glob("confirmations/*")):

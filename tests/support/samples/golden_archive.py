@@ -56,8 +56,8 @@ class Host:
 
     @contextmanager
     def archiving(self, etcd: Etcd, writer: Writer) -> Iterator[None]:
-        """Run `backstay archive` during the block. Waits for two empty batches before entering, and for all writes to
-        be archived before exiting.
+        """Run `backstay archive` during the block. The block starts once the archiver has written two empty batches. On
+        exit, the archiver is stopped after all writes have been archived.
         """
         before = self._batches()
         process = self.start("archive", self.place, "--endpoints", etcd.endpoint, "--scale", "4")

@@ -1,6 +1,5 @@
-"""Generates golden data for an alert silence and for the operator actions in the operations record.
-
-python -m tests.support.samples.golden_audit
+"""Generates golden data for an alert silence and for the operator actions in the audit log (the operations record):
+`python -m tests.support.samples.golden_audit`.
 """
 
 import tarfile

@@ -1,9 +1,11 @@
 """A background writer that records acknowledged writes, for checking that they survive a server crash.
 
-with writing(client) as writer:
-    writer.wait_for(100)
-    server.kill()
-assert writer.promised().items() <= held(client).items()
+Example:
+
+    with writing(client) as writer:
+        writer.wait_for(100)
+        server.kill()
+    assert writer.promised().items() <= held(client).items()
 """
 
 import contextlib

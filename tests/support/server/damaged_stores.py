@@ -57,8 +57,8 @@ def pages_of_records(data: bytes) -> dict[bytes, set[int]]:
 
 
 def silent_pages(data: bytes) -> set[int]:
-    """Return the pages in which corruption would go undetected because they contain nothing but value data. Such a page
-    holds either the last value of a leaf or just the final few bytes of that value.
+    """Return the pages that contain only value data, because corruption in them would go undetected. Each is the last
+    overflow page of a leaf, and holds either the leaf's entire last value or only the final few bytes of that value.
     """
     bucket = open_database(data).bucket(schema.KEY)
     assert bucket is not None

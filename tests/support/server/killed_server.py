@@ -66,8 +66,8 @@ class Killed:
         return lambda: state() != before
 
     def _defragment(self) -> None:
-        """Defragment repeatedly until the server is killed, because a small database's temporary file can appear and
-        disappear between two polls.
+        """Defragment repeatedly until the server is killed. The test detects a defragmentation by polling for its
+        temporary file, and could miss a single one because a small database is defragmented so quickly.
         """
         with (
             grpc.insecure_channel(self._server.address) as channel,
@@ -77,8 +77,10 @@ class Killed:
                 wire.ask_raw(channel, "Maintenance/Defragment", rpc.DefragmentRequest(), rpc.DefragmentResponse)
 
     def _kill_after(self, happens: Callable[[], bool], at_most: float) -> None:
-        """Run one crash test. Start the server, check that no earlier write was lost, and put it under load. Once
-        `happens` returns true, kill the server after a random delay of up to `at_most` seconds. Then verify the data
+        """Run one crash test.
+
+        Start the server, check that no earlier write was lost, and put it under load. Wait for the condition `happens`
+        to become true, then kill the server after a random delay of up to `at_most` seconds. Finally, verify the data
         with a real etcd.
         """
         self._round += 1

@@ -89,10 +89,11 @@ async def serving(
 
 
 def answering(served: RecordingServer, calls: list[Call]) -> tuple[list[Reply], Sequence[bytes]]:
-    """Return canned replies: Put is journalled, Txn is rejected, Lock blocks and streams echo their messages.
+    """Return canned replies. A Put is written to the journal, a Txn is rejected, a Lock never completes, and streams
+    echo their messages.
 
-    As in the real server, a half-close finishes every stream except a watch. grpcio may report a half-close just before
-    a cancellation.
+    As in the real server, a stream other than a watch ends when the client half-closes it. grpcio may also report a
+    half-close just before a cancellation.
     """
     replies: list[Reply] = []
     entries: list[bytes] = []

@@ -32,8 +32,8 @@ from tests.support.harness.peers import Tool
 READY_SECONDS = 30.0
 POLL_SECONDS = 0.02
 PORT_ATTEMPTS = 5
-# The `daemon` account exists on every Unix system. `nobody` is unsuitable because it is treated as locked where systemd
-# provides it.
+# Use `daemon`, which exists on every Unix system. `nobody` is unsuitable because that account is treated as locked on
+# systems where systemd provides it.
 OTHER_USER = "daemon"
 
 

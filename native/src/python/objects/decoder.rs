@@ -1,5 +1,5 @@
-//! Decodes a protobuf message field by field according to its decoding plan, then adds the default fields that appear
-//! in JSON output but are not stored.
+//! Decodes a protobuf message field by field, following the decoding plan for its type. It then adds default values for
+//! the fields that are absent from the stored message but appear in its JSON form.
 
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyInt, PyList, PyString};
@@ -228,8 +228,8 @@ impl<'a, 'py> Reading<'a, 'py> {
     }
 
     fn call(&self, call: &Py<PyAny>, value: &[u8]) -> Result<Bound<'py, PyAny>, Stop> {
-        // Pass the value to Python as offsets into `data`. Default fields that are not stored have an empty value that
-        // does not point into `data`.
+        // Pass the value to Python as offsets into `data`. A field that is absent from the stored message has an empty
+        // default value that lies outside `data`, so pass an empty range for it.
         let data = self.data.as_bytes();
         let start = (value.as_ptr() as usize).wrapping_sub(data.as_ptr() as usize);
         let is_inside = !value.is_empty() && start <= data.len();

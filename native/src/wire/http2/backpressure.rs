@@ -25,7 +25,7 @@ impl Session {
         }
     }
 
-    /// Dispatches postponed calls, oldest first, while the client has caught up and is below the limit on unhandled
+    /// Dispatches postponed calls, oldest first, until the client again has too many unread responses or unhandled
     /// calls. Returns `true` if any calls were dequeued.
     pub(super) fn start_postponed(&mut self) -> bool {
         let before = self.postponed.len();

@@ -59,8 +59,7 @@ impl Call {
 pub(super) enum RequestState {
     /// The call's single request message is still being received, or the call has been postponed (see `backpressure`).
     Incomplete(CallStart, Deframer),
-    /// The request has been fully received. The value is the call's ID if the Python handler is allowed to respond
-    /// later.
+    /// The request has been fully received. If Python may defer its response, this variant holds the call ID.
     Complete(Option<u64>),
     /// The call is a stream on which the client may send multiple messages.
     Stream(Arc<Stream>, Deframer),
@@ -83,17 +82,17 @@ impl RequestState {
 /// The send state of a call.
 #[derive(Debug, Default)]
 pub(super) struct Sending {
-    /// The total of the client's WINDOW_UPDATE increments minus the data sent. Adding the client's
-    /// `SETTINGS_INITIAL_WINDOW_SIZE` gives the stream's send window, so streams do not need updating when that setting
-    /// changes.
+    /// The stream's send window, excluding the client's `SETTINGS_INITIAL_WINDOW_SIZE`: the sum of the WINDOW_UPDATE
+    /// increments minus the bytes sent. The initial size is excluded so that streams do not need updating when the
+    /// client changes it.
     pub credit: i64,
     pub has_headers: bool,
     /// Whether the stream is in `Session::ready`.
     pub is_ready: bool,
     /// Whether the stream is in `Session::blocked`.
     pub is_blocked: bool,
-    /// Whether Python is waiting to be notified that there is room for more output, which is when the client has read
-    /// most of the queued `messages`.
+    /// Whether Python has asked to be notified once the client has read most of the queued `messages`, so that it can
+    /// produce more.
     pub wants_room: bool,
     /// The outgoing queue. Each entry holds one message, part of a message, or several messages for watches that share
     /// the stream.
@@ -102,8 +101,8 @@ pub(super) struct Sending {
     pub unfinished: usize,
     /// The total size of `messages` in bytes.
     pub waiting: usize,
-    /// The memory counted for a unary response that could not be sent immediately: its size plus `CALL_BYTES`. It is 0
-    /// if there is no such response.
+    /// The number of bytes counted towards the memory limit for a unary response that could not be sent immediately, or
+    /// 0 if there is no such response. It is the size of the response plus `CALL_BYTES`.
     pub undelivered: usize,
     /// The status to send after the last message.
     pub end: Option<Status>,

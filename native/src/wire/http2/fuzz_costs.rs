@@ -17,8 +17,9 @@ use crate::wire::lock::lock;
 use std::cell::RefCell;
 use std::time::Duration;
 
-/// Limits on the server's cost per byte that the client sends: how often it accesses an open call, and how many bytes
-/// of memory it uses. The first limit is low enough to detect any work that grows with the number of open streams.
+/// The most work and memory that the server may spend per byte received from the client. Work is measured in accesses
+/// to open calls, and memory in bytes. The work limit is low enough to detect any cost that grows with the number of
+/// open streams.
 const MOST_VISITS: usize = 3;
 const MOST_MEMORY: usize = 2000;
 /// The cost of a step is checked only if it sends at least this many bytes. A shorter step could look too expensive per
@@ -26,8 +27,7 @@ const MOST_MEMORY: usize = 2000;
 const SHORTEST_STEP: usize = 1000;
 /// The number of bytes after which a client stops sending.
 const LONGEST: usize = 256 << 10;
-/// The number of generated clients (recipes) that the search keeps. It keeps this many that cause the most work, and
-/// this many that use the most memory.
+/// The number of generated clients (recipes) that the search keeps in each of two rankings: most work and most memory.
 const KEPT: usize = 8;
 
 /// A client action that a fuzzing recipe can repeat.
@@ -116,8 +116,8 @@ fn changed(chance: &mut Chance, recipe: &Recipe) -> Recipe {
     recipe
 }
 
-/// Appends the frames for one step. `indexed` records the method of the previous call, whose path is then already in
-/// the HPACK dynamic table.
+/// Appends the frames for one step. `indexed` tracks the method of the previous call, so that another call to that
+/// method can reuse its path from the HPACK dynamic table.
 fn write(out: &mut Vec<u8>, step: Step, stream: &mut u32, indexed: &mut Option<usize>) {
     let open = |out: &mut Vec<u8>, stream: &mut u32, flags: u8, block: &[u8]| {
         *stream += 2;

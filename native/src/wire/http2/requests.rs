@@ -18,8 +18,8 @@ use crate::wire::stream_events;
 use bytes::Bytes;
 use std::time::Instant;
 
-/// The length in bytes up to which an error message is never truncated. A longer message is limited to the size of the
-/// request's header block, to prevent traffic amplification.
+/// The lower bound on the length limit for error messages, in bytes. Above this bound, a message is limited to the size
+/// of the request's header block to prevent traffic amplification.
 const SHORT_MESSAGE: usize = 256;
 /// The maximum number of concurrent non-gRPC requests per client. Each request uses two file descriptors.
 const HTTP_REQUESTS: usize = 100;
@@ -269,8 +269,8 @@ impl Session {
         self.pass_on();
     }
 
-    /// Rejects stalled requests. An incomplete or postponed request is stalled if no data has arrived for it since the
-    /// previous check. A stream that is paused, or idle between messages, is not considered stalled.
+    /// Rejects incomplete and postponed requests that have not received any data since the previous check. Streams that
+    /// are paused or are idle between messages are exempt.
     pub(super) fn end_stalled_requests(&mut self) {
         let mut stalled = Vec::new();
         for (stream, call) in &mut self.calls {
@@ -351,8 +351,8 @@ impl Session {
                 shared.traffic.ended(place, cancelled.code, took);
             }
             RequestState::Complete(Some(number)) => {
-                // Python may not have deferred the call yet. In that case, the `delivery` task detects the cancellation
-                // later.
+                // The call may not be registered as deferred yet, because Python may still be handling it. The
+                // `delivery` task then detects the cancellation later.
                 if let Some(waiting) = shared.deferred.take(number) {
                     let (method, took) = (waiting.place(), waiting.started.elapsed());
                     shared.traffic.ended(method, cancelled.code, took);

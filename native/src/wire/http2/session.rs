@@ -83,9 +83,9 @@ pub struct Session {
     pub(super) initial_window: i64,
     /// Streams that are ready to send.
     pub(super) ready: VecDeque<u32>,
-    /// Streams that are blocked by flow control, each stored with its negated `credit`. A stream's send window is its
-    /// `credit` plus the client's initial window, so it can send again once the initial window exceeds the stored
-    /// value.
+    /// Streams that are blocked by flow control, ordered by the initial window size that must be exceeded to unblock
+    /// them. That size is the stream's negated `credit`, because the send window is `credit` plus the client's initial
+    /// window.
     pub(super) blocked: BTreeSet<(i64, u32)>,
     /// The sum of `Sending::undelivered` for all open calls.
     pub(super) undelivered: usize,
@@ -196,8 +196,8 @@ impl Session {
         self.counted = now;
     }
 
-    /// Returns `true` if the client's incomplete requests exceed the memory limit. Each connection can always use about
-    /// as much memory as one full-size message, regardless of what other connections have sent.
+    /// Returns `true` if the client's incomplete requests exceed the memory limit. A connection is always allowed
+    /// enough memory for one maximum-size message, even if other connections have used up the shared budget.
     pub(super) fn exceeds_room(&self) -> bool {
         let own = self.incomplete_bytes();
         own > self.shared.options.message_bytes + CALL_BYTES && own > self.shared.inbox.room()

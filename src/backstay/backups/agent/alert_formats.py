@@ -37,9 +37,10 @@ _TEXT = {"Content-Type": "text/plain; charset=utf-8"}
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """An alert message about a cluster. `state` is machine-readable: `failing`, `ok`, `notice` or `test`.
+    """An alert message about a cluster. `state` is `failing`, `ok`, `notice` or `test`.
 
-    The firing and resolved messages of an alert have the same `name`. `is_last` is true if no other alerts remain open.
+    `name` identifies the alert, so it is the same when the alert fires and when it is resolved. `is_last` is true if no
+    other alerts are open.
     """
 
     cluster: str

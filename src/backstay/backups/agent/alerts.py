@@ -52,8 +52,8 @@ class Topic:
     ok_text: str
     grace_period: timedelta = timedelta(0)
     left_to_others: timedelta = timedelta(0)
-    """How long this host suppresses an alert that another host claims to have sent. The time is limited because that
-    claim may be false.
+    """How long this host holds back an alert when another host reports that it has already sent the same alert. The
+    time is limited because the other host's report may be false.
     """
 
 
@@ -123,8 +123,8 @@ _UNSAVED_CHANGES = replace(
     grace_period=timedelta(0),
     left_to_others=REMIND_AFTER,
 )
-"""The alert topic that replaces `STALLED_ARCHIVE` when archiving runs from a timer. It has no grace period, because the
-problem is reported only once it has lasted an hour.
+"""The alert topic for stalled archiving when archiving runs from a timer. Unlike `STALLED_ARCHIVE`, it alerts
+immediately, because the problem has already lasted an hour by the time it is reported.
 """
 VERDICT = Topic(
     name="BackstayNeedsAttention",
@@ -169,11 +169,9 @@ TOPICS = tuple(_FILES)
 class LastAlert:
     """The stored state of an alert.
 
-    * `codes`, `time`: the problem codes and time of the last message sent
-    * `present`: the current problems
-    * `since`: when the current problems began
-    * `checked`: the time of the last check, recorded only for the `ETCD` alert topic and for topics that have a grace
-      period
+    `codes` are the problem codes in the last message, which was sent at `time`. `present` contains the current
+    problems, which began at `since`. `checked` is the time of the last check. It is recorded only for etcd health
+    alerts and for alerts that have a grace period.
     """
 
     codes: tuple[str, ...] = ()
@@ -259,8 +257,8 @@ def has_open_problem(state: Path, cluster: str) -> bool:
 
 
 def _alert_files(directory: ClusterDirectory) -> set[Path]:
-    """Return the paths of a cluster's alert state files. Expected paths are included even if they do not exist, because
-    a full disk prevents new files from being created.
+    """Return the paths of a cluster's alert state files. The file for each alert topic is included even if it does not
+    exist, because a full disk may have prevented it from being created.
     """
     return {*directory.alerts(), *(_topic_file(directory, topic) for topic in TOPICS)}
 
@@ -315,13 +313,13 @@ class Alarm:
         sent_elsewhere: Collection[str] = (),
         is_silenced: Callable[[], bool] = lambda: False,
     ) -> bool:
-        """Send an alert message if one is due, and return whether it was sent. Pass None for `problem_set` to use the
-        stored state.
+        """Send an alert message if one is due, and return whether it was sent. Raises `AlertUnsent` if delivery fails,
+        in which case the next call retries.
 
-        Pass False for `is_alone` if another cluster has an open alert with the same receiver. The callback
-        `is_silenced` checks whether alerts are silenced, and is called only if a silence would change the message.
-
-        Raises `AlertUnsent` if delivery fails, in which case the next call retries.
+        * `problem_set`: the current problems, or None to use the stored ones.
+        * `is_alone`: false if the same receiver also has an open alert for another cluster.
+        * `is_silenced`: a callback that checks whether alerts are silenced. It is called only if a silence would change
+          the message.
         """
         state = self.last if problem_set is None else self.note(problem_set, now, sent_elsewhere)
         topic = _topic_for(state, self._topic)
@@ -422,8 +420,8 @@ def _decode_problem(fields: Mapping[str, Any]) -> Problem:
 def _earlier_problems(stored: Mapping[str, Any]) -> Iterator[Problem]:
     """Yield the problems from a state file written by backstay 0.7.0 or earlier.
 
-    If one of those releases is given a file in the current format, it can read only the `codes` field. That is enough
-    for it to resolve an alert.
+    After a downgrade, those releases can read only the `codes` field of the current format, which is enough to resolve
+    an alert.
     """
     if "details" in stored:
         for fields, details in zip(stored["problems"], stored["details"], strict=True):

@@ -30,8 +30,8 @@ NEVER_USED = "off-1"
 class AuthChange(NamedTuple):
     """A change to etcd's users or roles.
 
-    `noticed` is the time at which the change was detected, so backups taken from then on contain it. `saved_until` is
-    the last time at which etcd's users and roles were known to match the backups.
+    `noticed` is when the change was detected, so any backup taken from then on contains it. `saved_until` is the last
+    time at which the backups were known to have up-to-date users and roles.
     """
 
     noticed: datetime
@@ -44,9 +44,10 @@ class AuthChange(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AuthMemory:
-    """What this host knows about etcd's users and roles. `state` is the auth state that etcd reported, and `checked` is
-    the time of that report. `saved_until` is the last time at which the users and roles were known to match the backups
-    (see `AuthChange`).
+    """This host's record of etcd's users and roles.
+
+    `state` is the auth state that etcd reported at the time `checked`. `saved_until` is the last time at which the
+    backups were known to have up-to-date users and roles.
     """
 
     state: str
@@ -63,8 +64,8 @@ class AuthMemory:
         return None if self.noticed is None else AuthChange(self.noticed, self.saved_until)
 
     def after_backup(self, newest: datetime | None) -> AuthMemory:
-        """Return a copy that no longer lists the pending change to users or roles, if the latest backup contains that
-        change. `newest` is the time of the latest backup.
+        """Return this record with the pending change to users or roles cleared if the latest backup, taken at `newest`,
+        contains the change.
         """
         return (
             replace(self, noticed=None, saved_until=None) if self.change and self.change.is_saved_by(newest) else self
@@ -84,8 +85,8 @@ def observed(before: AuthMemory | None, state: str, now: datetime) -> AuthMemory
 
 
 def unsaved_change(own: AuthChange | None, entries: Sequence[Entry], newest: datetime | None) -> AuthChange | None:
-    """Return a change to etcd's users or roles that has not been backed up yet. `newest` is the time of the newest
-    backup. Both the change detected by this host and those logged by other hosts are considered.
+    """Return a change to etcd's users or roles that is missing from the latest backup, taken at `newest`. The change
+    may have been detected by this host or logged by another host.
 
     Returns None if there is no such change, or if there is no backup yet.
     """

@@ -12,7 +12,8 @@ from backstay.durable import LocalDisk
 def backup_times(state: Path, cluster: str) -> tuple[float, ...] | None:
     """Return the start times of the backups known to this host, including those taken by other hosts.
 
-    Return None if this host does not know of a change archive. Every snapshot then counts as a backup.
+    Health checks use these times to distinguish backups from snapshots taken for the change archive. If this host does
+    not know of an archive, there is nothing to distinguish, and the result is None.
     """
     reports = read_reports(state, cluster).values()
     if not reports:

@@ -35,8 +35,8 @@ from backstay.text.typed_json import from_json, to_json
 lazy from backstay.repository.lineage.point_states import as_stored
 
 _PAUSE = timedelta(minutes=30)
-"""The interval between checks of a repository. Local directories that are used for the change archive are checked on
-every scheduled run instead, unless the last check failed.
+"""How often a repository is checked for corruption. A local directory that holds a change archive is checked on every
+scheduled run instead, as long as the checks do not fail.
 """
 _WAIT_SECONDS = 20.0
 _MOST_FILES = 16
@@ -132,8 +132,8 @@ def _check(copy: RepositoryCopy, last: _Check, memory: CopyMemory, now: datetime
         lineage = state.lineage(copy.cluster)
         newest = _newest_backup(repository, lineage) if lineage else None
         missing = [] if newest is None else _missing_files(repository, newest)
-    # Include the last successful backup in the digest, so that a new backup triggers another check. A new backup, for
-    # example from another host, may depend on a file that was already reported as corrupt.
+    # A new backup, for example from another host, may depend on a file that was already reported as corrupt. Include
+    # the last successful backup in the digest so that each new backup triggers another check.
     digest = _digest(
         (repository.id, reports, missing, [blob.name for blob in results], memory.last_good if reports else None)
     )

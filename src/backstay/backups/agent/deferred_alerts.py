@@ -42,11 +42,11 @@ def is_deferrable(problem: Problem, *, has_outage: bool) -> bool:
 def during_silence(
     problem_set: ProblemSet, sent: Collection[str], *, has_outage: bool, repeats: bool
 ) -> ProblemSet | None:
-    """Return the problems to alert on while alerts are silenced, or None if no message should be sent.
+    """Return the problems to alert on during a silence, or None if no message should be sent.
 
-    A silence must not resolve alerts, so problems that have already been reported (`sent`) stay in the result. If the
-    silence covers every problem, reminders are deferred too. Some receivers resolve an alert when it is not resent; set
-    `repeats` to keep sending reminders to them.
+    Problems whose alert was already sent (`sent`) stay in the result, because a silence must not resolve an alert. If
+    the silence covers every problem, reminders normally stop too. Set `repeats` to keep sending them to a receiver that
+    resolves an alert unless it is resent.
     """
     deferrable = [problem for problem in problem_set.problems if is_deferrable(problem, has_outage=has_outage)]
     if not deferrable:

@@ -11,10 +11,11 @@ from backstay.repository.notes.turns import TurnNotes
 
 
 def claim_extra_backup(copy: RepositoryCopy, after: datetime, now: datetime, max_wait: timedelta) -> str:
-    """Try to claim the next extra (unscheduled) backup for this host. `after` is the time of the previous one.
+    """Try to reserve the next extra (unscheduled) backup for this host, so that other hosts do not take it too. `after`
+    is the time of the previous extra backup.
 
-    Return an empty string if this host may take the backup. If another host claimed it less than `max_wait` ago, return
-    that host's name instead.
+    Return an empty string if this host may take the backup. If another host reserved it less than `max_wait` ago,
+    return that host's name.
     """
     with copy.opened() as repository:
         hosts = len(repository.trust.writers)
@@ -29,11 +30,11 @@ def claim_extra_backup(copy: RepositoryCopy, after: datetime, now: datetime, max
 
 
 def claim_notices(copy: RepositoryCopy, noticed: Mapping[int, datetime], now: datetime) -> set[int]:
-    """Claim the notifications about deleted namespaces, so that only one host sends each of them. Namespaces are
-    identified by their create revision. Return the revisions that other hosts have already claimed.
+    """Ensure that only one host sends the notification for each deleted namespace, by writing a claim to the
+    repository. Return the namespaces that other hosts have already claimed, identified by their create revision.
 
-    A host cannot recognise its own claim by the signature, because the pods of a CronJob share a signing key. It
-    compares the claim's timestamp with the microsecond timestamp in `noticed` instead.
+    The pods of a CronJob share a signing key, so the signature does not show which of them wrote a claim. A host
+    instead recognises its own claim by the timestamp, which matches the time in `noticed` to the microsecond.
     """
     with copy.opened() as repository:
         key = copy.state_of(repository).signing_key()

@@ -40,8 +40,8 @@ class Stored:
     needs_check: bool = False
     """Whether corruption has been reported at the destination."""
     is_break: bool = False
-    """Whether this backup revealed a history break, meaning that its revision history does not continue from the
-    previous backup. Unlike this field, `findings` also covers earlier breaks that are still unresolved.
+    """Whether this backup revealed that etcd's revision history does not continue from the previous backup (a history
+    break). Earlier breaks that are still unresolved appear only in `findings`.
     """
     base_reason: str = ""
     manifest: Manifest | None = None
@@ -91,8 +91,8 @@ class Verified:
 class CheckResult:
     """The result of verifying a destination's backups and marking expired ones for deletion.
 
-    `waiting_since` refers to the backup that has gone unverified longest. It is the time when that backup was last
-    verified, or when it was created if it has never been verified.
+    `waiting_since` is the oldest of the backups' last verification times. For a backup that has never been verified,
+    its creation time is used.
     """
 
     verified: int = 0
@@ -113,8 +113,8 @@ class CheckResult:
     drilled_elsewhere: Verified | None = None
     """The result of the last restore test, if that test passed and used a backup taken by another host."""
     left_to_drill: str = ""
-    """The ID of the new backup, if it has not been verified yet because the restore test is going to read it anyway. No
-    old backups are marked for deletion until that test has run.
+    """The ID of the new backup if its verification was left to the restore test, which reads the backup anyway. Old
+    backups are not marked for deletion until that test has run.
     """
 
 
@@ -142,9 +142,7 @@ class OwnMaintenance:
     waiting: tuple[tuple[str, str], ...] = ()
     delete_failure: errors.BackstayError | None = None
     finished_check: CheckResult | errors.BackstayError | None = None
-    """The final verification result, if part of the verification was postponed until the restore test. If that part
-    failed with an error, this is the error.
-    """
+    """The final verification result or error, if part of the verification was postponed until the restore test."""
 
     @property
     def has_failed_drill(self) -> bool:
@@ -153,8 +151,8 @@ class OwnMaintenance:
 
 
 def with_vanished_finding(check: CheckResult, before: int | None) -> CheckResult:
-    """Add a finding to the result `check` if backups have disappeared unexpectedly since the last run, and return the
-    result. `before` is the number of backups at that run.
+    """Return the verification result `check`, with a finding added if backups have disappeared unexpectedly. `before`
+    is the number of backups at the last run.
     """
     if (
         check.points is None
@@ -170,13 +168,14 @@ def with_vanished_finding(check: CheckResult, before: int | None) -> CheckResult
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CopyState:
-    """The status of a backup destination. Instances are created only by `copy_state.build_state`, and the fields have
-    no defaults so that none can be omitted by mistake.
+    """The status of a backup destination.
 
-    * `point` is the ID or file name of the newest backup, and `newest` is its time.
-    * `verified` is the highest verification level that the newest verified backup reached.
-    * `rebuilt` is the last verification that rebuilt a complete backup.
-    * `failed` is set if a backup's last verification did not reach the requested level.
+    * `point`, `newest`: the ID or file name of the newest backup, and its time.
+    * `verified`: the highest verification level of the newest backup that has been verified.
+    * `rebuilt`: the last verification that rebuilt a complete backup.
+    * `failed`: set if a backup's last verification did not reach the requested level.
+
+    Only `copy_state.build_state` creates instances. The fields have no defaults so that none can be omitted by mistake.
     """
 
     point: str
@@ -212,12 +211,14 @@ class CopyState:
     corrupt_times: tuple[datetime, ...]
     """The times of the corrupt backups that are newer than the last intact backup, oldest first."""
     overdue: int
-    """The number of backups that expired days ago but have not been deleted. It is reported as zero if any other backup
-    has been deleted since they expired.
+    """The number of backups that expired days ago but have not been deleted. It is zero if deletion is still making
+    progress, meaning that another backup has been deleted since they expired.
     """
     is_encrypted: bool
     key_used: datetime | None
-    """When a private key last decrypted a backup on this host or passed `recipient test` on any host."""
+    """The last time that a private key was shown to work, either by decrypting a backup on this host or by passing
+    `recipient test` on any host.
+    """
     recipients: frozenset[str]
     """The IDs of the current recipients."""
     tested_elsewhere: frozenset[str]
@@ -229,8 +230,8 @@ class CopyState:
     such a backup may have gone undetected.
     """
     future: tuple[tuple[str, datetime], ...]
-    """The name and time of the last backups, if their timestamps are in the future. These backups are excluded from
-    `newest` because their age is unknown.
+    """The names and times of the latest backups if they are dated in the future. The real age of such a backup is
+    unknown, so it does not count as the newest backup.
     """
     left_behind: tuple[tuple[str, str], ...]
     """The ID of each backup that cannot expire because the host that took it no longer exists, with an explanatory message."""
@@ -239,8 +240,8 @@ class CopyState:
     recent: tuple[Entry, ...]
     """Recent audit log entries from other hosts, oldest first."""
     last_written: str
-    """The most recently written regular backup. This is normally the same backup as `point`, but can differ, for
-    example if its data is stale (possibly older than its timestamp suggests).
+    """The regular backup that was written last. This is normally the newest backup (`point`). The two can differ, for
+    example if the last backup may contain older data than its timestamp suggests.
     """
     assessment: Assessment
     """The assessment of the most recently written backup (`last_written`)."""

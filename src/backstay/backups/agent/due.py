@@ -12,13 +12,13 @@ from backstay.backups.agent.objectives import Promised
 from backstay.policy.schedule import NextRun, Why, exposure, next_run
 
 OWN_REASONS = frozenset((Why.REQUESTED, Why.HISTORY, Why.KEYS, Why.AUTH, Why.ALERT))
-"""The reasons for a backup that require this host to take it. A backup by another host would not include this host's
-files or the result of this host's revision history check.
+"""The reasons for which this host must take a backup itself instead of leaving it to another host. Another host cannot
+back up this host's files or record the result of this host's revision history check.
 """
 
 _JOINS_EARLY = 10
-"""The divisor that determines how early a backup may be taken. Unless a cron schedule is configured, a destination that
-will be due within a tenth of its backup interval is backed up together with the destinations that are due now.
+"""A destination that will be due within a tenth of its backup interval is backed up early, together with the
+destinations that are due now. This does not apply with a cron schedule.
 """
 _LONGER_WHILE_FRESH = 5
 """The factor that is applied to the retry delay while any destination has a recent backup. A retry is less urgent in that case."""
@@ -61,9 +61,10 @@ def due_backups(
 
 
 def working_copies(copies: Mapping[str, CopyMemory]) -> list[str]:
-    """Return the destinations whose last backup did not fail. Only these are backed up early when an event triggers a
-    backup. The trigger stays active until a backup succeeds, so it would otherwise bypass the retry delay of a failing
-    destination.
+    """Return the destinations whose last backup did not fail.
+
+    When an event triggers an early backup, only these destinations are backed up. The trigger stays active until a
+    backup succeeds, so a failing destination would otherwise be retried without any backoff.
     """
     return [name for name, copy in copies.items() if not copy.failures]
 

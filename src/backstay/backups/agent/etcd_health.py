@@ -16,7 +16,7 @@ UNREACHABLE = "member-unreachable"
 ABSENCES = frozenset({UNREACHABLE, "no-leader"})
 """The `doctor` finding codes that indicate that a member is not accepting requests."""
 TIMED_OUT = "A request to etcd timed out"
-"""The text with which the evidence of an `UNREACHABLE` problem begins if the member may only be slow rather than down."""
+"""The prefix of an `UNREACHABLE` problem's description when the member timed out, and so may be slow rather than down."""
 _OUTAGES = ABSENCES | {"alarm-nospace", "alarm-corrupt"}
 
 

@@ -1,9 +1,10 @@
 """Preserve the data from before a deletion by taking one extra backup, coordinated across hosts (decision 0099).
 
-1. Check the change archive. If it has the data, only a mass deletion needs a backup, which triggers its warning.
+1. Check whether the change archive has the data. If so, no backup is needed, except after a mass deletion, where it is
+   the backup that triggers the warning.
 2. Check whether an extra backup from another host or from `kube restore` has the data.
-3. Drop the deletions whose quota of extra backups is used up.
-4. If another host has claimed the backup, wait until the next run.
+3. Skip the deletions for which the quota of extra backups is used up.
+4. If another host has already claimed the backup, wait until the next run.
 5. Read the cluster once and write to all repositories. Plain-file destinations are only a fallback because they store
    full snapshots.
 
@@ -51,9 +52,8 @@ _MAX_WAIT = timedelta(seconds=100)
 ends before etcd compacts the revision history.
 """
 _SAME_RUN_WINDOW = timedelta(seconds=10)
-"""The tolerance for treating another host's backup as simultaneous with this host's check. If the backup started within
-this time after the check, both are assumed to have seen the same revision history. This is common because the timers of
-all hosts fire at the same time.
+"""If another host starts a backup within this time after this host detects a deletion, both hosts are assumed to have
+seen the same revision history. This case is common because the timers of all hosts fire at the same time.
 """
 _MOST_ATTEMPTS = 3
 
@@ -79,8 +79,8 @@ def archiving_copies(promised: Promised, copies: Sequence[RepositoryCopy]) -> Se
     """Return the repositories that do not need an extra backup after a deletion, because their change archive preserves
     the data.
 
-    An archive that is written by the timer qualifies only if it keeps data at least as long as an extra backup would.
-    This kind of archiving is on by default, so it must not cause the data to be deleted sooner.
+    Archiving from the timer is on by default, so it must not shorten the time for which deleted data can be restored.
+    Such an archive therefore counts only if it keeps data at least as long as an extra backup would.
     """
     if promised.changes_kept is None:
         return copies if promised.has_archive else ()
@@ -106,10 +106,10 @@ class ExtraBackups:
     """
 
     def find_in_archive(self) -> None:
-        """Record the deletions for which the change archive already has the deleted data.
+        """Look up the deleted data in the change archive, and record its location for each deletion that is found.
 
-        Call this before a scheduled backup. That backup discards the previous day's encryption keys, which are needed
-        to read that day's archive.
+        Call this before a scheduled backup, because that backup discards the encryption keys that are needed to read
+        the previous day's archive.
         """
         now = self.clock.now()
         sought = [one for one in self._waiting if one.saved is None]
@@ -125,10 +125,11 @@ class ExtraBackups:
                 self._note_saved((one for one in sought if archived.has_change_after(one.revision or 0)), saved)
 
     def note_scheduled(self, outcomes: Iterable[CopyOutcome]) -> None:
-        """Record that a scheduled backup has made an extra backup unnecessary for the pending mass deletions.
+        """Cancel the extra backup for pending mass deletions if a scheduled backup that has just been stored makes it
+        unnecessary.
 
         After a mass deletion, a backup is needed to count the remaining keys. A scheduled backup that was taken after
-        the deletion was detected has already counted them.
+        the deletion was detected serves the same purpose.
         """
         massive = [one for one in self._waiting if one.massive_at and (one.saved or one.key == MANY_KEYS)]
         for copy in outcomes:
@@ -141,8 +142,8 @@ class ExtraBackups:
             self.watch.update([replace(one, needs_backup=False) for one in self.watch.present(massive)])
 
     def save(self) -> tuple[CopyOutcome, ...]:
-        """Preserve the data that existed before the deletions tracked in `watch`, and record where that data is stored.
-        If this involves attempting a backup, return the result for each destination.
+        """Preserve the data from before the detected deletions, and record where it is stored. If a backup is
+        attempted, return the result for each destination.
         """
         self._give_up(deletion for deletion in self._waiting if not deletion.was_backed_up and not self.is_archiving)
         if not self._waiting or self._is_left_to_archive():
@@ -179,8 +180,8 @@ class ExtraBackups:
         return [copy for copy in self.copies.values() if isinstance(copy, RepositoryCopy)]
 
     def _give_up(self, deletions: Iterable[Deletion]) -> None:
-        """Stop trying to back up the data from before `deletions`. Do nothing if an extra (unscheduled) backup is due
-        anyway, because that backup will save this data too.
+        """Stop requesting an extra backup for `deletions`. If an extra backup is due anyway, keep the requests, because
+        that backup will save their data too.
         """
         if not unsaved_deletions(self.watch, self.copies.values(), self.clock.now()):
             self.watch.update([replace(deletion, needs_backup=False) for deletion in deletions])
@@ -263,10 +264,10 @@ class ExtraBackups:
         self.watch.log = replace(self.watch.log, extra_backups=tuple(time.timestamp() for time in times))
 
     def _note_saved(self, deletions: Iterable[Deletion], saved: SavedState, time: datetime | None = None) -> None:
-        """Record where the data from before `deletions` has been backed up.
+        """Record that the data from before `deletions` is stored at the location `saved`.
 
-        `saved` is the location, and `time` is when the backup was taken. A backup taken by another host may be older
-        than this host's detection of the deletions.
+        `time` is when the backup was taken. If another host took it, that may be before this host detected the
+        deletions.
         """
         self.watch.update([_with_state(deletion, saved, time) for deletion in self.watch.present(deletions)])
 
@@ -327,11 +328,11 @@ def _outcome_of(name: str, result: object) -> CopyOutcome:
 
 
 def find_archived(copy: RepositoryCopy, revisions: Collection[int], now: datetime) -> list[ArchivedRange]:
-    """Find where the change archive has the first change after each of `revisions`, and return those archived revision
-    ranges. Storage errors are propagated.
+    """Return the revision ranges in the change archive that contain one of `revisions` and the change that follows it.
+    Storage errors are propagated.
 
     The revision numbers in an archive batch are encrypted, and only the host that stored the batch can decrypt them.
-    That host therefore publishes them for the other hosts in a signed note (a claim).
+    Each host therefore publishes the ranges that it finds in a signed file, which the other hosts can read.
     """
     with copy.opened() as repository:
         repository.documents = copy.documents
@@ -352,8 +353,8 @@ def find_archived(copy: RepositoryCopy, revisions: Collection[int], now: datetim
 
 
 def _readable_ranges(repository: Repository, points: Sequence[Manifest], oldest: int) -> Iterator[ArchivedRange]:
-    """Yield the archived revision ranges that this host can read, newest first, back to revision `oldest`. Only the
-    last batch of each range is read, because gaps are evident from the batch names.
+    """Yield the revision ranges in the change archive that this host can decrypt, newest first, back to revision
+    `oldest`. The batch names show whether a range is complete, so only its last batch has to be read.
     """
     archive = ArchiveReader(repository, points)
     for point in reversed(points):

@@ -1,8 +1,8 @@
 """Search the audit log for RPO violations and for periods that the log does not cover. This module performs no I/O.
 
-The log entry for a backup includes the time of the previous backup. That backup may have no entry, because an older
-version of backstay took it or a log file was lost. The period before that backup is then reported as unknown instead of
-as a gap in the backups.
+The log can be incomplete, because a log file was lost or an older version of backstay took some of the backups. This is
+detected because each backup's entry includes the time of the previous backup. If that previous backup has no entry, the
+period before it is reported as unknown instead of as an RPO violation.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -103,16 +103,16 @@ def find_spans(
 def spans_until(
     spans: Iterable[Span], rpos: Sequence[tuple[datetime, timedelta | None]], until: datetime
 ) -> list[Span]:
-    """Cut off the periods in `spans` at the time `until`. A gap between backups is dropped unless it had already
-    exceeded the RPO by that time.
+    """Truncate the periods in `spans` so that none ends after `until`. A gap between backups is omitted if what remains
+    of it does not exceed the RPO.
     """
     parts = (span._replace(end=min(span.end, until)) for span in spans if span.begin < until)
     return [span for span in parts if span.is_unknown or is_too_long(span.begin, span.end, rpos)]
 
 
 def is_too_long(before: datetime, after: datetime, rpos: Sequence[tuple[datetime, timedelta | None]]) -> bool:
-    """Check whether the RPO was exceeded at any time between the backup taken at `before` and the time `after`. The RPO
-    may have changed during this period, so the one in effect at each time is used.
+    """Check whether the RPO was exceeded between a backup taken at `before` and the time `after`. If the RPO changed
+    during this period, each value applies only to the time when it was in effect.
     """
     ends = [*(min(since, after) for since, _ in rpos[1:]), after]
     return any(
@@ -124,10 +124,10 @@ def is_too_long(before: datetime, after: datetime, rpos: Sequence[tuple[datetime
 def deadline_after_change(
     entries: Sequence[Entry], rpo: timedelta | None, newest: datetime | None, configured: datetime | None
 ) -> datetime | None:
-    """Return the deadline for the next backup if the RPO was recently shortened, or None otherwise.
+    """Return the deadline for the next backup if the RPO was recently shortened to `rpo`, or None otherwise.
 
-    The new `rpo` takes effect at the first status entry that records it. `entries` must be sorted. If no entry records
-    the new RPO yet, it takes effect at `configured`, the time at which backstay.toml was changed.
+    The new RPO applies from the time at which it first appears in the audit log `entries`, which must be sorted. If it
+    has not been logged yet, it applies from the time at which backstay.toml was changed (`configured`).
     """
     if rpo is None or newest is None:
         return None

@@ -41,11 +41,13 @@ _UNREADABLE = (OSError, ValueError, TypeError, KeyError, AttributeError, Recursi
 
 @dataclass(frozen=True, slots=True)
 class CopyMemory:
-    """What the journal of scheduled runs records about one backup destination.
+    """The state of one backup destination in the journal of scheduled runs.
 
-    `problem` is the error code of the last failure, or empty after a success. `checked` is when backups were last
-    verified. `seen` is the latest timestamp of any backup or attempted backup there, even if that timestamp was in the
-    future. See `CheckResult` for the other fields.
+    * `problem`: the error code of the last failure, or empty after a success.
+    * `checked`: when backups were last verified.
+    * `seen`: the latest timestamp of any backup or backup attempt, including timestamps in the future.
+
+    See `CheckResult` for the other fields.
     """
 
     runs: tuple[Run, ...] = ()
@@ -95,12 +97,11 @@ class CopyMemory:
         )
 
     def without_corrupt(self, last_good: datetime | None, corrupt: Sequence[datetime]) -> CopyMemory:
-        """Return a copy of this state that records some backups as corrupt. `corrupt` contains the times of these
-        backups, which all follow the last good one (`last_good`).
+        """Return a copy of this state in which corrupt backups count as a failed run, so that a retry becomes due.
+        `corrupt` contains the times of these backups, and `last_good` is the time of the last valid backup before them.
 
-        The runs that took them are replaced with a single failed run, so that a retry becomes due. They count as one
-        failure because one corrupt file can affect many incremental backups. The retry backoff increases only if the
-        replacement backup is also corrupt.
+        They count as a single failure because one corrupt file can affect many incremental backups. The retry backoff
+        increases only if the replacement backup is also corrupt.
         """
         if not corrupt:
             return self
@@ -118,10 +119,11 @@ class CopyMemory:
         return replace(memory, problem=self.problem or CORRUPT, wasted_since=wasted_since)
 
     def _runs_without(self, dropped: Sequence[Run], last_good: datetime | None) -> list[Run]:
-        """Return the recorded runs without the ones in `dropped`. If several runs are dropped, also omit the runs that
-        were previously marked as corrupt.
+        """Return the recorded runs, except for those in `dropped`. If `dropped` contains more than one run, runs that
+        were already marked as corrupt are removed too.
 
-        If no remaining run succeeded at or after the time `last_good`, add a successful run at that time.
+        The result still shows the last valid backup: a successful run is added at the time `last_good` if none remains
+        at or after that time.
         """
         runs = [run for run in self.runs if run not in dropped and (len(dropped) <= 1 or run.problem != CORRUPT)]
         if last_good is not None and not any(run.good and run.started >= last_good for run in runs):
@@ -318,9 +320,7 @@ class RunJournal:
             self._paths.request.unlink()
 
     def clear_attempted_request(self, role: str) -> None:
-        """Clear the pending request for a backup if it has already been attempted, meaning that an unfinished attempt
-        started after the request was made.
-        """
+        """Clear the pending backup request if a run has already tried to fulfil it, even though that run did not finish."""
         with contextlib.suppress(OSError):
             if self._paths.request.stat().st_mtime <= self._paths.attempt(role).stat().st_mtime:
                 self.clear_request()
@@ -352,10 +352,10 @@ class RunJournal:
         return RunMemory().at(self._places)
 
     def save(self, memory: RunMemory, before: RunMemory | None = None) -> RunMemory:
-        """Save the run state `memory`, and return the state that was saved. Write errors are propagated.
+        """Save the journal state `memory`, and return the state that was written. Write errors are propagated.
 
-        `before` is the earlier state from which `memory` was derived. If it is given, any changes that another process
-        has saved since then are preserved.
+        To preserve changes that another process has saved in the meantime, pass the state that this process originally
+        loaded as `before`.
         """
         with translated(self._directory):
             self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)

@@ -96,8 +96,9 @@ class KeyCustody:
     ) -> None:
         """Start tracking new private key files.
 
-        New keys normally get a grace period before they are reported. Keys that replace older ones do not, because any
-        saved copies of the old keys can no longer decrypt the backups.
+        The operator normally gets a grace period to copy a new key off this host before a warning is raised. There is
+        no grace period for a replacement key, because any saved copies of the old key can no longer decrypt the
+        backups.
         """
         due = now if is_replacement else now + GRACE_PERIOD
         ids = tuple(sorted(set(recipients)))

@@ -68,8 +68,8 @@ def is_news(entry: Entry, recorded: Entry) -> bool:
     """Check whether the status `entry` should be written to the audit log. `recorded` is the last entry that was
     written.
 
-    An entry is written when the status has changed, and otherwise once a day. Entries are written more often during an
-    outage, or while a problem has a recorded cause. Otherwise, other hosts would treat the last entry as expired.
+    A changed status is always written, and an unchanged status once a day. During an outage, or while a problem has a
+    recorded cause, the status is written more often so that other hosts do not treat it as expired.
     """
     assert entry.promise is not None
     if (entry.promise, set(entry.troubles), entry.outage) != (

@@ -272,8 +272,8 @@ def etcd_samples(cluster: str, health: EtcdHealth | None) -> Iterator[Sample]:
 def silence_samples(cluster: str, silence: Silence | None) -> list[Sample]:
     """Return the metric samples for the most recent alert silence.
 
-    They are still exported after the silence has ended. A host that is offline may have left outdated samples, and
-    these must override them.
+    The samples are exported even after the silence has ended, so that they override any outdated samples left by a host
+    that is offline.
     """
     if silence is None:
         return []

@@ -1,8 +1,8 @@
-"""Publish metrics to a file for node_exporter's textfile collector, or to a Pushgateway.
+"""Publish metrics to a file for node_exporter's textfile collector, or to a Pushgateway. Export errors never cause a
+backup run to fail.
 
-Export errors never cause a backup run to fail. The file is replaced atomically. A push normally replaces all metrics in
-its group (cluster and role). If the agent does not know the last success of every destination, only the pushed metrics
-are replaced.
+The file is replaced atomically. A push normally replaces all metrics in its group (cluster and role). If the agent does
+not know when every destination last succeeded, metrics that the push does not include are left in place.
 """
 
 import os
@@ -73,8 +73,9 @@ def update_textfile(disk: Disk, path: Path, change: Callable[[str], str]) -> Non
 def _split_url(address: str) -> SplitResult | None:
     """Split an HTTP or HTTPS URL, or return None if it is invalid.
 
-    An unescaped `/`, `?` or `#` in a password makes the start of the password look like a port. The parser's error is
-    therefore discarded, and a URL with an `@` after the host is rejected.
+    If a password contains an unescaped `/`, `?` or `#`, the parser mistakes the start of the password for a port. Its
+    error is discarded because it could reveal that part of the password. A URL with an `@` after the host is rejected
+    for the same reason.
     """
     try:
         parts = urlsplit(address)

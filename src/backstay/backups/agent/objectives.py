@@ -57,8 +57,8 @@ class Promised:
     has_archive: bool = False
     """Whether changes are also archived to the repositories continuously, within seconds."""
     is_own_tier: bool = False
-    """Whether the tier (backup policy) is defined in backstay.toml rather than built in. For such a tier, it counts as
-    a problem from the first day if no restore test has measured the RTO.
+    """Whether the tier (backup policy) is defined in backstay.toml rather than built in. With such a tier, an RTO that
+    no restore test has measured is reported as a problem from the first day.
     """
     schedule: CronSchedule | None = None
     """The cron schedule for backups, if any. When it is set, `every` is the shortest interval between scheduled times."""

@@ -25,10 +25,10 @@ from backstay.runtime.clock import Clock
 from backstay.runtime.workers import outcome as result_of
 
 _EARLY = 5 / 6
-"""The fraction of `rebuild_every` (normally a day) after which the next restore test is due.
+"""The fraction of the restore test interval (normally a day) after which the next test is due.
 
 A test is also due whenever the UTC date changes. That rule alone could skip a night, because two consecutive nightly
-backups can fall on the same date.
+backups can fall on the same UTC date.
 """
 
 
@@ -49,10 +49,10 @@ def expecting_drills(
 
 
 def maintain_without_drills(copies: Sequence[RepositoryCopy], report: AgentReport, clock: Clock) -> AgentReport:
-    """Finish verification and delete expired backups, but skip the restore tests. Return `report` with the results
-    added; `maintain_own` adds its own results later.
+    """Finish verification and delete expired backups without running restore tests. Return `report` with the results
+    added.
 
-    If the previous run was killed during a restore test, this function is called before the test is attempted again.
+    If the previous run was killed during a restore test, this is called before `maintain_own` tries the test again.
     Otherwise, a host with too few resources for the test would be killed every time and would never delete any backups.
     """
     outcomes = {outcome.name: outcome for outcome in report.outcomes}

@@ -87,9 +87,9 @@ class OpenPlainCopy:
     def newest(self, now: datetime) -> datetime | None:
         """Return the time of the cluster's newest backup that counts towards the schedule.
 
-        Backups that may belong to another cluster are ignored. Otherwise, they could make this cluster appear up to
-        date and prevent it from being backed up. While a possible data loss (history break) is unresolved, the result
-        is None, because the newest backup may belong to a different revision history.
+        Backups that may belong to another cluster are ignored, because they could make this cluster appear up to date
+        and stop its backups. Returns None while a possible data loss is unresolved, because etcd's revision history may
+        then have diverged from the newest backup.
         """
         if warnings_among(self.breaks()):
             return None
@@ -174,10 +174,10 @@ class OpenPlainCopy:
             require_spare_room_for_file(directory, size, self._copy.retention, extra=extra, configured=locations)
 
     def _stale_file_at(self, revision: int) -> str:
-        """Return the name of the last backup if its data is stale and is at the same `revision`. Otherwise, return an
-        empty string.
+        """Return the name of the last backup if it already contains stale (possibly outdated) data at the same
+        `revision`, or an empty string otherwise.
 
-        A backup with stale data is retried often, and storing the same data on every retry would fill the storage.
+        A stale backup is retried often, and storing the same data on every retry would fill the storage.
         """
         own = (held.file for held in examine(self._destination, self._cluster).backups if held.file.whose is Whose.OWN)
         last = max(own, key=lambda file: file.name, default=None)
@@ -267,8 +267,8 @@ class OpenPlainCopy:
         held = {backup.file.name: backup for backup in every if backup.file.whose is not Whose.ANOTHER}
         half = self._copy.within / 2
         since = last if last is not None and last <= now else now - min(timedelta(days=1), half)
-        # There is no record of when each backup was last verified, so use its age instead. Verify a backup again each
-        # time its age passes a multiple of half the verification interval.
+        # Verification times are not recorded for plain files, so choose the backups by age. Each backup is verified
+        # again whenever it has aged by another half of the verification interval.
         chosen = [
             backup
             for backup in held.values()

@@ -27,8 +27,8 @@ class Problem:
     backup is treated as a separate problem, which triggers only one alert.
     """
     event: str = ""
-    """The name of the event that caused the problem. If one event causes problems at several destinations, they share
-    one identifying key and are reported in one message.
+    """The name of the event that caused the problem. Problems that the same event causes at several destinations are
+    treated as one problem and reported in one message.
     """
 
     @classmethod

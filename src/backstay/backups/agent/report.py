@@ -32,8 +32,8 @@ _ONE_EVENT = timedelta(hours=1)
 same history break (evidence of data loss) or the same recovery.
 """
 _SAME_RUN = timedelta(hours=1)
-"""The maximum time between two events for a new repository: its first backup, and the audit log entry that adds it to
-the policy. One scheduled run writes both, but either can come first.
+"""The maximum time between a new repository's first backup and the audit log entry that adds the repository to the
+policy. Both come from the same scheduled run, in either order.
 """
 _WITH_OWN_EVENT = frozenset(
     kind.code
@@ -219,9 +219,9 @@ def make_report(
 
 
 def with_recorded_problems(status: ClusterStatus, checked: Entry) -> ClusterStatus:
-    """Add the problems from an earlier status check to `status`, except for those about the age or absence of backups.
-    `checked` is that check's entry in the audit log. This fills in what is missed when a status is computed from only
-    the newest backups.
+    """Add the problems that an earlier status check logged (`checked`) to `status`. This is needed because a status
+    that is computed from only the newest backups misses some problems. Logged RPO violations and reports that there is
+    no backup are not added.
     """
     present = {finding.code for finding in status.findings} | {RPO_BREACHED.code, NOTHING_SAVED.code}
     kinds = catalogue()
@@ -269,11 +269,11 @@ def _promised_names(promises: Promises, since: datetime, until: datetime) -> lis
 def _repository_spans(
     status: ClusterStatus, entries: Sequence[Entry], promises: Promises, period: Span, of_cluster: Sequence[Span]
 ) -> Iterator[tuple[str, Span]]:
-    """Yield the gaps between backups in each required repository, and the periods for which the audit log has no
-    information about that repository. Gaps and periods that affect the whole cluster are omitted.
+    """Yield the gaps between backups in each repository, and the periods for which the audit log has no information
+    about it. Those that affect the whole cluster are omitted.
 
-    A repository is required if a backup policy listed it during the reporting period. The current list of repositories
-    is not used, because one may have been removed since, or the user may have specified only one.
+    This covers every repository that the backup policy listed during the reporting period. The current list would not
+    be enough, because a repository may have been removed since, or the user may have specified only one.
     """
     states = {copy.name: copy.state for copy in status.copies if copy.state is not None}
     promised = _promised_names(promises, period.begin, period.end)
@@ -354,8 +354,8 @@ def _failed_drills(entries: Sequence[Entry], promises: Promises) -> Iterator[Eve
 
 
 def _series(kind: EventKind, entries: Iterable[Entry], is_bad: Callable[[Entry], bool]) -> list[Event]:
-    """Return an event for each series of consecutive bad entries in a repository. Series that cover the same runs in
-    several repositories are merged.
+    """Return an event for each series of consecutive entries in a repository for which `is_bad` is true. Series in
+    different repositories are merged if they start and end at the same times.
     """
     series = [
         list(own)

@@ -266,8 +266,8 @@ def _discarded_text(report: Report) -> str:
 
 
 def _unread(report: Report) -> list[str]:
-    """Return the repositories that the report must cover but has no data for. This is the case if no repository was
-    read under that configured name and the audit log lists no backup to it.
+    """Return the repositories that the report should cover but has no data for, because they were not read and the
+    audit log does not list any successful backup to them.
     """
     known = {copy.name for copy in report.status.copies} | {entry.repository for entry in report.succeeded(Kind.BACKUP)}
     return [name for name in report.repositories if name not in known]

@@ -117,8 +117,9 @@ class RepositoryCopy:
     `opened` is a callback that opens the repository, with or without private keys. `within` is the maximum time for
     which a backup may go unverified.
 
-    `others` lists the repositories in which backups must be replicated. If there are any, a regular backup is deleted
-    only if one of them also has it, or if it is older than the newest backup by more than the duration `promised`.
+    `others` lists the repositories to which backups must be replicated, if any. A regular backup is then not deleted
+    until one of them also has it. This protection ends when the backup is older than the newest backup by more than the
+    period `promised`.
     """
 
     name: str
@@ -601,11 +602,11 @@ class OpenRepositoryCopy:
         return writer is not None and writer.maintains
 
     def _undelete_outdated(self, catalogue: Catalogue, wrong: WrongMarks, key: SigningKey) -> int:
-        """Cancel the pending deletion of backups that were marked under an earlier, shorter retention policy. Return
-        the number of backups that were unmarked.
+        """Cancel the pending deletion of backups that expired under an earlier, shorter retention policy but are kept
+        by the current one. Return the number of these backups.
 
-        This also records the current policy in place of the earlier one. From then on, the earlier policy is not
-        accepted as the reason for marking any other backup, even if the mark has an earlier timestamp.
+        This also replaces this host's record of the earlier policy. From then on, that policy cannot justify the
+        deletion of any other backup, even if the deletion is dated before the policy changed.
         """
         self._state.remember_marks(wrong.inherited)
         remember_policy(self._state.directory, self._copy.cluster, self._copy.retention)
@@ -650,9 +651,9 @@ class OpenRepositoryCopy:
         return wrong_marks(catalogue, kept_by, self._copy.retention, find_previous, self._state.own_marks())
 
     def _ids_held_elsewhere(self, catalogue: Catalogue) -> Collection[str] | None:
-        """Return the IDs of the backups that replication does not prevent from being deleted. Either another repository
-        also contains them, or they do not need to be replicated (see `held_elsewhere`). Return None if there are no
-        other repositories to check.
+        """Return the IDs of the backups that are not waiting to be replicated, because another repository has them or
+        they do not need a replica (see `held_elsewhere`). Only these backups may be deleted. Return None if there are
+        no other repositories.
         """
         others = self._copy.others
         every = (*catalogue.points, *catalogue.expired, *catalogue.swept)

@@ -47,8 +47,8 @@ class HostView:
     max_key_loss: float
     remembered: Sequence[LastBackup]
     spare_lineages: Collection[str]
-    """The backup chains (lineages) that were written by spare machines rather than by production. They are excluded
-    because a recent backup from a spare machine could hide the fact that this host's backups have stopped.
+    """The backup chains (lineages) that were written by spare machines, which are not part of the production cluster.
+    They are ignored because a recent backup from such a machine could hide that this host's backups have stopped.
     """
     breaks: Sequence[Finding]
     recent: Sequence[Entry]
@@ -205,11 +205,12 @@ class Heads:
 
 
 def read_heads(repository: Repository, now: datetime, cluster: str = "", lineage: str = "") -> Heads:
-    """Return the last regular backup of each lineage (a chain of backups) of `cluster`, going back only as far as the
-    newest one that is not dated after `now`. An empty `cluster` matches all clusters.
+    """Return the cluster's latest regular backup. If that backup is dated after `now`, also return the latest backup of
+    each further lineage (chain of backups), up to the first one that is not. An empty `cluster` or `lineage` matches
+    all.
 
-    Unless `lineage` selects one, all lineages are read together, newest manifest first. An old lineage's last backup
-    can be followed by months of maintenance manifests, and this order avoids reading them.
+    The manifests of all lineages are read together, newest first. This avoids reading the months of maintenance
+    manifests that can follow the last backup of an old lineage.
 
     Corrupt manifests are skipped. Raises `RepositoryNewer` and storage errors.
     """
@@ -228,9 +229,10 @@ def read_heads(repository: Repository, now: datetime, cluster: str = "", lineage
 def _back_to_head(
     repository: Repository, lineage: str, sequences: Sequence[int], tagged: Callable[[], Collection[str]]
 ) -> Iterator[Manifest]:
-    """Yield the manifests of one lineage (chain of backups), newest first, up to and including the latest regular
-    backup. Manifests written by maintenance are included. Backups are skipped if their data is stale, they are extra
-    (unscheduled) backups or their signer is not authorised.
+    """Yield the manifests of one lineage (chain of backups), newest first, and stop after the latest regular backup.
+
+    Manifests written by maintenance are included. Extra (unscheduled) backups, backups with stale data and backups from
+    an unauthorised signer are skipped.
     """
     for sequence in reversed(sequences[-_MAX_SCANNED:]):
         try:

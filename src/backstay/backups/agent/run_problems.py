@@ -1,8 +1,8 @@
 """Collect the problems for each alert topic. A problem is any requirement in backstay.toml that a run could not meet.
 Problems appear in `status` and the metrics, and trigger alerts.
 
-The `of_...` functions extract the problems for one topic from a run's report or from the resulting status. A result of
-None means that the run has no new information on that topic. Each finding declares its alert with a `Route`.
+Each `of_...` function extracts the problems for one topic from a run's report or from the resulting status. It returns
+None if the run has no new information on that topic. A finding's `Route` determines which alert reports it.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -51,8 +51,8 @@ Problems = Iterator[Problem]
 INTERRUPTED = errors.Interrupted.kind.code
 """The problem code for a run that was interrupted during maintenance."""
 _ALERT_OF = {CHECKS: Alert.CHECKS, MAINTENANCE: Alert.CHECKS, PROMISES: Alert.PROMISES, RETENTION: Alert.RETENTION}
-"""The dedicated alert for each topic of findings. These alerts are updated only after a backup or verification. In
-between, findings on these topics are reported by the general status alert.
+"""Maps alert topics to the kind of findings that they report. These alerts are updated only after a backup or
+verification, so the general status alert reports any such findings that appear in between.
 """
 
 
@@ -201,10 +201,10 @@ def of_silent_hosts(heartbeats: Iterable[Heartbeat], repositories: Sequence[str]
 
 
 def of_verdict(status: ClusterStatus, open_topics: Collection[Topic], reported: Collection[str]) -> ProblemSet:
-    """Return the problems in `status` that no other alert covers.
+    """Return the problems for the general status alert: those in `status` that no other alert covers.
 
-    A problem that this alert has already reported stays in the result until it is resolved. `reported` contains the
-    keys of those problems.
+    Once this alert has reported a problem, it keeps reporting that problem until it is resolved. `reported` contains
+    the keys of the problems that it has reported so far.
     """
     is_failing = BACKUPS in open_topics or any(_routed_to(Alert.BACKUPS, status.findings))
     open_alerts = {Alert.ARCHIVE if topic is STALLED_ARCHIVE else _ALERT_OF.get(topic) for topic in open_topics}
@@ -265,11 +265,11 @@ def copies_to_recheck(state: Path, cluster: str) -> frozenset[str]:
 def host_problems(
     state: Path, cluster: str, plain_copies: Collection[str], source_problem: str, *, is_running: bool
 ) -> tuple[Problem, ...]:
-    """Return the unresolved problems that only this host knows about. All other problems are read from the backup
-    storage instead, which shows whether they have since been resolved.
+    """Return the unresolved problems that only this host knows about. Problems that are visible in the backup storage
+    are omitted, because the storage shows whether they have since been resolved.
 
-    `source_problem` is the error code of the last failed read from etcd. That problem is omitted because the status
-    already reports it as a failed attempt.
+    The error from the last failed read of etcd (`source_problem`) is also omitted, because the status already reports
+    it as a failed backup attempt.
     """
     of_runs = (RUN_KILLED.code, UNIT_FAILED.code, DELETION_REFUSED.code, *(() if is_running else (INTERRUPTED,)))
 

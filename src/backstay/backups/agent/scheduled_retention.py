@@ -74,7 +74,8 @@ def mark(
     left unchanged.
     """
 
-    # The plan does not include the key counts of older backups, because this host can decrypt only today's backups.
+    # This host can decrypt only today's backups, so the retention plan is made without the etcd key counts of older
+    # backups.
     plan = make_plan(
         repository,
         catalogue,

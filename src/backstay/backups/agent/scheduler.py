@@ -38,12 +38,12 @@ _CHECKS_EARLY = 10
 scheduled runs start slightly late.
 """
 _SAME_POINT = 20
-"""The divisor for the time tolerance used to recognise this host's last backup. A backup that is newer by more than a
-twentieth of the backup interval is assumed to come from another host.
+"""A backup is assumed to come from another host if it is newer than this host's last backup by more than a twentieth of
+the backup interval.
 """
 _ROUNDS_WITHOUT_OWN = 4
-"""The longest time that this host leaves the backups to other hosts, as a number of `check_every` intervals. After
-that, it takes a backup itself. The time is extended if it is too short for every host to have a turn.
+"""The number of verification intervals (`check_every`) for which this host may leave the backups to other hosts before
+it must take one itself. The limit is extended if it is too short for every host to have a turn.
 """
 _SEVERE = (ExitStatus.TAMPERED, ExitStatus.VERIFICATION_FAILED)
 """Exit statuses that apply to the whole run if any destination fails with them, even if the other destinations succeeded."""
@@ -107,7 +107,7 @@ class AgentReport:
     with_new_changes: tuple[str, ...] = ()
     """The repositories in which this run has archived changes."""
     restarts: tuple[CopyOutcome, ...] = ()
-    """The results of the extra backup that was taken so that timer-based archiving could start again from a new backup."""
+    """The results of an extra backup that was taken to give timer-based archiving a new starting point."""
 
     @property
     def has_verified_backup(self) -> bool:
@@ -179,11 +179,11 @@ class Agent[Source]:
 
     * `open_source` returns a context manager that reads the cluster once. It stays open until the backup has finished
       at all destinations.
-    * `find_triggers` takes a list of destinations and detects changes that make their last backups outdated.
+    * `find_triggers` detects changes that call for a new backup at the given destinations.
     * `before_work` is called if a backup is due.
     * `recheck` lists the destinations to verify after their backup, even if verification is not due.
-    * If `defers_checks` is true, verification is normally left to the next scheduled run, so that the user waits only
-      for the backups.
+    * `defers_checks` normally postpones verification until the next scheduled run, so that the user waits only for the
+      backups.
     """
 
     def __init__(
@@ -316,10 +316,11 @@ class Agent[Source]:
         return {name: memory.of(name) for name in self._copies}
 
     def _ask_due_copies(self, plan: AgentPlan) -> tuple[AgentPlan, dict[str, CopyOutcome]]:
-        """Ask each destination that is due for a backup for the time of its newest backup.
+        """Query each due destination for its newest backup, to find out whether another host has already taken the
+        backup.
 
-        Return an updated plan, which omits the destinations in which another host has already stored a backup. Also
-        return a failed outcome for each destination that did not respond.
+        Return the plan without the backups that this host no longer needs to take, and a failed outcome for each
+        destination that did not respond.
         """
         answers = self._workers.work(
             {name: self._newest_job(name, plan.now) for name in plan.due}, self._promised.reach.total_seconds()
@@ -365,15 +366,15 @@ class Agent[Source]:
         if not host:
             return plan
         _log.info("leaving this backup to %s", host)
-        # Also skip the destinations that this host failed to query. The other host takes them over, so that the failure
+        # Leave the destinations that this host could not query to the other host as well, so that a failing destination
         # causes only one alert.
         own = {name: why for name, why in plan.due.items() if name not in shared and name not in failed}
         return replace(plan, due=own, turn_of=host)
 
     def _may_skip(self, memory: CopyMemory, name: str, now: datetime) -> bool:
-        # A host cannot fully trust backups taken by other hosts: an attacker may have obtained a key, or another
-        # cluster may use the same name. It therefore skips a backup only if it has recently taken one itself. That
-        # means within the last day, or within one full rotation of the hosts if that takes longer.
+        # Rely on another host's backup only if this host has recently taken one itself. Other hosts' backups cannot be
+        # fully trusted, because an attacker may have obtained a key or another cluster may use the same name. The limit
+        # is one day, or the time for every host to have a turn if that is longer.
         longest = _ROUNDS_WITHOUT_OWN * self._promised.check_every
         if (hosts := self._turns.hosts(name)) > 1:
             longest = max(longest, hosts * self._promised.interval_of(name))
@@ -444,8 +445,8 @@ class Agent[Source]:
         return back_up
 
     def _is_check_due(self, memory: CopyMemory, now: datetime) -> bool:
-        # Verification is being left to the next scheduled backup. However, a script may take backups so often that a
-        # scheduled one is never due, so verify now if verification is overdue.
+        # When verification is deferred, the next scheduled backup normally performs it. If a script takes backups so
+        # often that a scheduled one is never due, verification eventually becomes overdue and must run now.
         if self._defers_checks:
             max_wait = 2 * max(self._promised.rpo, self._promised.check_every)
             return memory.checked is not None and now - memory.checked > max_wait

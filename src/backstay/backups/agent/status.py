@@ -116,8 +116,8 @@ class ClusterStatus:
     """The configured RPO or, without a configuration file, the last RPO in the audit log."""
     causes: Mapping[Finding, Cause] = field(default_factory=dict)
     retired: Entry | None = None
-    """The audit log entry that retired or renamed this cluster. None if there is no such entry, if backups have been
-    taken since, or if the cluster's objectives come from a configuration file.
+    """The audit log entry that retired or renamed this cluster, if any. The entry is ignored if the cluster has been
+    backed up since, or if its objectives come from a configuration file.
     """
     config: str = ""
     """The cluster's configuration file. It is set only if another file defines a cluster with the same name."""
@@ -209,8 +209,8 @@ class ClusterStatus:
         """The latest time to which etcd's keys can be restored from the change archive of any destination, or None if
         there is no archive.
 
-        A run that finds no changes does not store an archive batch. Only the host of that run knows that the archive
-        was up to date at the time, so this host's own reports are considered too.
+        While etcd is idle, scheduled runs do not store archive batches, so the archive looks older than it is. Only the
+        host that ran them knows that it is up to date, so this host's own archive reports are considered too.
         """
         states = {copy.name: copy.state for copy in self.copies if copy.state is not None}
         times = [state.archived for state in states.values()]
@@ -256,8 +256,8 @@ class ClusterStatus:
 
     @property
     def has_old_changes(self) -> bool:
-        """Whether continuous archiving (`keep_changes`) has fallen behind: the time up to which changes are known to be
-        archived is longer ago than expected.
+        """Whether continuous archiving (`keep_changes`) appears to have fallen behind, because the archive has not been
+        confirmed as up to date for too long.
         """
         until = self.changes_saved_until
         return until is not None and self.now - until >= unsaved_changes.LONGEST_PAUSE
@@ -413,8 +413,8 @@ def _retirement(entries: Sequence[Entry], newest: datetime | None) -> Entry | No
 
 
 def _unread_findings(copies: Sequence[CopyStatus], entries: Sequence[Entry]) -> dict[Finding, Cause]:
-    """Return findings for the required repositories that this command did not read, for example because the user
-    specified only one repository. For these, the problems logged by the last scheduled run are reported again.
+    """Return the problems that the last scheduled run logged for repositories that the backup policy requires but this
+    command did not read. This happens, for example, if the user specified only one repository.
     """
     last = next((entry for entry in reversed(entries) if entry.promise is not None), None)
     if last is None or last.promise is None or len(last.promise.repositories) < ENOUGH_COPIES:
@@ -497,8 +497,8 @@ def _host_findings(
 
 
 def _with_recorded_attempts(copy: CopyStatus, entries: Sequence[Entry]) -> CopyStatus:
-    """Add failed backup attempts to the status of a destination (`copy`), unless it already lists some, and return the
-    result. These are the attempts that other hosts have logged since the destination's newest backup.
+    """Return the status of a destination (`copy`), including the failed backup attempts that other hosts have logged
+    since its newest backup. A status that already lists failed attempts is returned unchanged.
     """
     if copy.attempts is not None or copy.state is None:
         return copy

@@ -55,8 +55,8 @@ class HostState:
 
 
 class Cause(NamedTuple):
-    """The error or finding code that explains a problem which only one host could detect. `host` is the name of the
-    host that detected it, or empty for the local host.
+    """The cause of a problem that only one host could detect, as an error or finding code. `host` is the name of that
+    host, or empty for this host.
     """
 
     code: str

@@ -75,9 +75,10 @@ def needs_attention(status: ClusterStatus) -> bool:
 
 
 def is_unconfirmed(status: ClusterStatus) -> bool:
-    """Check whether the state of the change archive is unknown. This is the case if the last archived changes are old
-    and this machine cannot determine whether etcd is idle or the timer has stopped. Returns false if the cluster
-    already has a backup problem or is retired.
+    """Check whether it is unclear if the change archive is up to date. This is the case if the last archived change is
+    old, and this machine cannot determine whether etcd is idle or archiving has stopped.
+
+    Returns False if the cluster already has a backup problem or is retired.
     """
     is_reported = any(finding.code == CHANGES_UNSAVED.code for finding in status.findings)
     return status.has_old_changes and not (is_reported or status.problems or status.retired)

@@ -1,12 +1,13 @@
-"""Archive changes during timer-triggered runs when `keep_changes` is set (decision 0101).
+"""Archive etcd's changes during each timer run if `keep_changes` is set (decision 0101).
 
 * `catch_up` stores the changes since the last run as one batch per repository, unless another host is archiving.
-* `restart` takes an extra backup if archiving cannot continue without one. This happens at most a few times a day.
-* `save_history` saves all revisions before a compaction. It takes an extra backup if this host cannot archive them.
-* `meanwhile` keeps archiving during a long backup or restore test, when the timer cannot start another run.
+* `restart` takes an extra backup if archiving cannot continue without one, at most a few times a day.
+* `save_history` saves all revisions before a compaction, using an extra backup if this host cannot archive them.
+* `meanwhile` keeps archiving while a long backup or restore test prevents the timer from starting another run.
 
-This feature is on by default, so it must not interfere with backups. Failures are only recorded in the repository's
-archive report, which `status` shows. `unsaved_changes` reports them as a problem after an hour.
+This feature is on by default, so it must not interfere with backups. A failure is therefore only recorded in the
+repository's archive report, which `status` shows. If it persists for an hour, `unsaved_changes` reports it as a
+problem.
 """
 
 import logging
@@ -105,8 +106,8 @@ class TimerArchive:
     def catch_up(self, *, is_backup_running: bool = False, waits: bool = False) -> Mapping[str, ArchiveReport]:
         """Archive the new changes and return each repository's archive report.
 
-        If `is_backup_running` is true, the batches in the local spool are not pruned, because the change archive of the
-        new backup will start from them. If `waits` is true, wait for another process that is already archiving.
+        Set `is_backup_running` to keep the local copies of the archive batches, which are needed to continue the
+        archive from the new backup. Set `waits` to wait for any other process that is already archiving.
         """
         with self._working:
             for _ in poll(self.clock, timeout=_WAIT_SECONDS if waits else 0.0, interval=_WAITING_SECONDS):
@@ -230,14 +231,14 @@ class TimerArchive:
     ) -> ArchiveReport:
         """Continue archiving to one repository.
 
-        This runs even if etcd's revision has not changed since the last run. An unchanged revision does not show that
-        the archive is up to date, because a host that was reverted to an earlier state sees the same thing.
+        This runs even if etcd's revision has not changed since the last run. If the host has been reverted to an
+        earlier state, the revision can look unchanged even though the archive no longer matches etcd.
         """
         with self._only_one(copy), (copy.opened_for_changes or copy.opened)() as repository:
             state = copy.state_of(repository)
             root = newest_root(archive_directory(state.directory, copy.cluster))
-            # A pod without persistent state never has a record of a backup. Pause archiving, because the pod would
-            # otherwise restart the archive on every run.
+            # A pod without persistent state forgets its backups between runs. Pause archiving, because the pod would
+            # otherwise take a new backup to restart the archive on every run.
             if root is None and not state.lineage(copy.cluster):
                 return replace(
                     before,
@@ -321,11 +322,11 @@ class TimerArchive:
     def _check_before_handover(
         self, copy: RepositoryCopy, repository: Repository, sample: _RevisionSample
     ) -> HistoryEndsError | None:
-        """Before another host takes over archiving, check whether etcd has lost changes that this host archived. The
+        """Check whether etcd has lost changes that this host archived, before another host takes over archiving. The
         other host cannot check this because it cannot decrypt this host's archive batches.
 
-        If changes may have been lost, return the reason for taking an extra backup. Otherwise, return None. If the
-        check is inconclusive, this host's next backup repeats it.
+        Return the reason for an extra backup if changes may have been lost, or None otherwise. An inconclusive check is
+        repeated by this host's next backup.
         """
         try:
             with self._follower(copy, repository, sample) as follower:
@@ -404,8 +405,8 @@ class TimerArchive:
                 os.close(descriptor)
 
     def _reports(self) -> dict[str, ArchiveReport]:
-        """Read each repository's archive report, clearing its `problem` field. Only an archive service sets that field,
-        so any value is stale and would wrongly be reported as a failure.
+        """Read each repository's archive report and clear its `problem` field. Timer runs never set that field, so any
+        value was left by an archive service and would wrongly be reported as a current failure.
         """
         stored = read_reports(self.state, self.promised.cluster)
         return {copy.name: replace(stored.get(copy.name, ArchiveReport()), problem="") for copy in self.copies}

@@ -81,11 +81,10 @@ class Turns:
         return 1 + len(self._shared[name].others) if name in self._shared else 1
 
     def may_skip(self, name: str) -> bool:
-        """Check whether this host may skip its backup if another host has taken one. It may not in either of these
-        cases:
+        """Check whether this host may skip its backup when another host has taken one.
 
-        * The destination has an unresolved problem on this host.
-        * etcd may have lost data (a history break). Each host must then put its own last backup on hold.
+        It must not skip a destination with which it has an unresolved problem. It must not skip the backup after a
+        possible data loss either, because each host then has to protect its own last backup from deletion.
         """
         return name not in self._failing and not (name in self._shared and self._shared[name].has_break)
 
@@ -122,14 +121,14 @@ class Turns:
         return frozenset(alert for other in living for alert in other.alerts)
 
     def silent_hosts(self, now: datetime) -> list[Heartbeat] | None:
-        """Return the last heartbeat of each host that has not sent one for too long (see `_longest_silence`). Returns
-        None if this run cannot determine which hosts those are.
+        """Return the last heartbeat of each host whose next heartbeat is overdue (see `_longest_silence`), or None if
+        this run does not have enough information to decide.
         """
         own = [shared.own.time for shared in self._shared.values() if shared.own is not None]
         if not own:
             return [] if self._read and self._read.keys() == self._copies.keys() else None
-        # Report another host as missing only if this host was running while the other sent no heartbeats. Otherwise,
-        # all hosts may have been offline together.
+        # Report another host as missing only if this host has kept sending heartbeats since the other host stopped.
+        # Otherwise, all hosts may have been offline together.
         missed = (other for other in self._newest_of_others() if max(own) - other.time > self._promised.interval / 2)
         return [other for other in missed if now - other.time > self._longest_silence(other)]
 

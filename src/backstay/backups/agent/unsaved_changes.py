@@ -31,8 +31,8 @@ def last_success(report: ArchiveReport) -> datetime | None:
 
 
 def is_behind(reports: Mapping[str, ArchiveReport], now: datetime) -> bool:
-    """Check whether this host has gone too long without archiving successfully. Another host may still have succeeded,
-    which only the repositories can show.
+    """Check whether this host has gone too long without archiving successfully. Another host may have archived the
+    changes, but finding that out requires reading the repositories.
     """
     successes = filter(None, map(last_success, reports.values()))
     return bool(reports) and not any(now - time < LONGEST_PAUSE for time in successes)
@@ -43,8 +43,8 @@ def saved_until(
 ) -> datetime | None:
     """Return the latest time up to which etcd's changes are known to be saved.
 
-    `in_copies` is that time according to the repositories that could be read. `unread` names the remaining
-    repositories, for which this host's own `reports` are used instead.
+    `in_copies` is the time according to the repositories that could be read. For those that could not (`unread`), this
+    host's archive `reports` are used instead.
     """
     times = [in_copies]
     for name, report in reports.items():

@@ -76,8 +76,8 @@ def round_result(
 ) -> CheckResult:
     """Summarise a verification round for the backups of `cluster`. `last` is the time of the previous round."""
     since = last or now - REBUILD_EVERY
-    # Any host is allowed to mark a backup for deletion once it has expired under the retention policy. If a backup was
-    # marked without having expired, it is reported as disputed.
+    # Any host may mark an expired backup for deletion. If the retention policy still keeps the backup, the deletion is
+    # reported as disputed.
     marks = (commit for lineage in catalogue.lineages for commit in lineage.states.marks.values())
     marked = sum(commit.time >= since and commit.cluster == cluster for commit in marks)
     points = [point for point in catalogue.points if point.cluster == cluster]

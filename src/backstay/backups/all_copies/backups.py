@@ -100,8 +100,8 @@ def match_copies(places: Sequence[Sequence[BackupCopy]]) -> list[Backup]:
     matched: dict[tuple[str, datetime, int], list[BackupCopy]] = {}
     for copies in places:
         seen = Counter[tuple[str, datetime]]()
-        # A repair gives a replacement backup the same timestamp as the original, which is marked for deletion. Sort by
-        # deletion state so that the retained backup is matched first.
+        # After a repair, the replacement backup has the same timestamp as the original, which is marked for deletion.
+        # Sort by deletion state so that the replacement is matched first.
         for copy in sorted(copies, key=lambda copy: copy.state):
             known = (time for time in _possible_times(copy) if (copy.cluster, time, 0) in matched)
             snapshot = copy.cluster, next(known, copy.time)
@@ -115,9 +115,9 @@ def match_copies(places: Sequence[Sequence[BackupCopy]]) -> list[Backup]:
 def _possible_times(copy: BackupCopy) -> Iterable[datetime]:
     """Return the times at which the snapshot for `copy` may have been taken.
 
-    If a plain file's name is already taken, its timestamp is advanced by whole seconds. The result therefore also
-    includes earlier times, in steps of one second. These are omitted if the timestamp has no fractional part, because a
-    match with another backup could then be a coincidence.
+    A plain file's timestamp can be a few whole seconds late, because it is advanced until the file name is free. The
+    earlier candidates are therefore included too, but only if the timestamp has a fractional part. Without one, a
+    candidate could match an unrelated backup by coincidence.
     """
     if copy.manifest is not None or not copy.time.microsecond:
         return [copy.time]
@@ -154,10 +154,10 @@ def copies_in(place: str, backups: Iterable[Backup]) -> list[BackupCopy]:
 
 
 def named_backups(backups: Sequence[Backup], word: str, now: datetime) -> list[Backup]:
-    """Return the backups that match the user's `word`, which can be an ID, a tag, a time, `latest` or `latest~N`. If no
-    backup matches a time, the nearest backup is not used instead.
+    """Return the backups that match `word`, which the user can give as an ID, a tag, a time, `latest` or `latest~N`. A
+    time must match a backup; there is no fallback to the nearest one.
 
-    If a backup has been deleted from one destination, its ID there still matches the backup's copies at other
+    An ID still matches after the backup has been deleted from one destination, and then selects its copies at the other
     destinations.
     """
     if with_id := [backup for backup in backups if backup.has_id(word)]:

@@ -106,10 +106,11 @@ def _holds_and_locks(place: Place, copies: Sequence[BackupCopy], now: datetime) 
 def _last_good(
     place: Place, copies: Sequence[BackupCopy], kept: Sequence[BackupCopy], progress: Progress
 ) -> BackupCopy | None:
-    """Return the backup in `copies` that must be kept, or None if all of them can be deleted. A backup must be kept if
-    it is the last readable one, or if it is the newest in `copies` and no valid later backup will remain.
+    """Ensure that deleting the backups in `copies` leaves a usable backup. Return the one that must be kept, or None if
+    all of them can be deleted.
 
-    The later backup is verified now because it may become the only backup left.
+    The last readable backup is always kept. The newest backup in `copies` is kept unless a valid later backup will
+    remain. That later backup is verified now, because it may become the only one left.
     """
     needed = last_readable({copy.id: copy.assessment for copy in kept if not copy.is_extra})
     for copy in copies:

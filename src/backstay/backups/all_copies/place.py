@@ -102,10 +102,10 @@ class Place(Protocol):
         """Check whether this host's scheduled runs prune the backups that are marked for deletion."""
 
     def mark(self, copies: Sequence[BackupCopy]) -> datetime:
-        """Mark the backups in `copies` for deletion, unless they are already marked. Also record on this host that the
-        marks are intentional, so that it does not warn about them.
+        """Mark the backups in `copies` for deletion, unless they are already marked. Return the earliest time at which
+        the grace period of one of them ends, after which it can be deleted.
 
-        A marked backup is kept for a grace period. Returns the time at which the first of these periods ends.
+        This host also records that the deletion is intentional, so that it does not warn about it later.
         """
 
     def recallable(self) -> Collection[str]:

@@ -165,7 +165,7 @@ class PlainPlace:
         return None if expired is None else rules.next_backup(expired)
 
     def other_hosts(self, cluster: str) -> Sequence[str]:
-        """Return an empty sequence. When this host marks plain snapshot files for deletion, the other hosts ignore the marks."""
+        """Return an empty sequence, because other hosts do not warn when this host marks a plain snapshot file for deletion."""
         return ()
 
     def is_swept_by_runs(self, cluster: str) -> bool:

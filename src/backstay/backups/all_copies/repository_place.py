@@ -46,10 +46,10 @@ lazy from backstay.repository.points.extra_backups import extra_backups
 lazy from backstay.snapshot.verification_level import Level
 
 _RUN_TAKES = timedelta(minutes=1)
-"""The margin to add when estimating when a backup that is marked for deletion will be deleted.
+"""The margin that is added to the estimated deletion time of a backup.
 
-A scheduled run takes its own backup before it marks old ones, so the grace period begins slightly after the run starts.
-When another run starts exactly one day later, the grace period may not be over yet.
+A scheduled run takes a new backup before it marks old ones for deletion, so their grace period begins slightly after
+the run starts. It may therefore not be over when a run starts exactly one day later.
 """
 
 
@@ -235,8 +235,8 @@ class RepositoryPlace:
         return rules is not None and rules.maintain and bool(self.state.lineage(cluster))
 
     def mark(self, copies: Sequence[BackupCopy]) -> datetime:
-        # This host records each deletion that it requests, and warns about any backup that is marked for deletion
-        # without such a record. Check that the record can be saved before marking any backups.
+        # Check that this host can record the deletion before marking any backups. Without that record, it would later
+        # warn that the backups were marked for deletion unexpectedly.
         confirm_marks(self.state.host_directory, ())
         points = [_point(copy) for copy in copies]
         marks = mark_by_hand(self.repository, self.catalogue, points, self.state.maintaining_key(), now=self.now)

@@ -30,10 +30,12 @@ lazy from backstay.snapshot.save.stream import receive
 _log = logging.getLogger(__name__)
 
 _REVISION_COST = 2048
-"""The approximate cost to etcd of sending one revision to a watch, expressed in equivalent bytes of snapshot."""
+"""The approximate load on etcd of sending one revision to a watch. It is measured as the number of snapshot bytes that
+cause the same load.
+"""
 _COMPARISON_COST = 128
-"""The cost to etcd of matching one revision against one watch, expressed as the number of snapshot bytes that cost the
-same to send. etcd matches every revision against every watch, and blocks writes while it does so.
+"""The load on etcd of matching one revision against one watch. It is measured as the number of snapshot bytes that
+cause the same load. etcd matches every revision against every watch, and blocks writes while it does so.
 """
 _AVOIDED_SECONDS = 600.0
 """How long to use watches instead of snapshots after a snapshot has failed or was too slow."""

@@ -56,8 +56,8 @@ class Tail:
         seconds: Sequence[Pair],
         granted: Callable[[Sequence[int]], Mapping[int, int]],
     ) -> None:
-        """Add complete revisions, in any order, and their (second, revision) samples. `granted` is called to look up
-        the TTLs of new leases.
+        """Buffer the `records` of one or more complete revisions, which can be in any order. `seconds` contains samples
+        of etcd's revision as (second, revision) pairs. The callback `granted` looks up the TTLs of new leases.
         """
         if records:
             self.end = end_of(max(record.main for record in records), records)
@@ -106,9 +106,9 @@ class Cutter:
         if not roots:
             return None
         tail = self._after(roots[-1])
-        # After a backup, the newest archive batches are rebased so that they follow it. The previous process may have
-        # exited before doing this, so do it now. If that process had already rebased some batches, a second attempt
-        # would create a second chain of batches. In that case, the remaining changes are read from etcd instead.
+        # After a backup, the archive batches with later changes are rewritten so that they follow that backup. Do this
+        # now in case the previous process exited before it could. If that process had already rewritten some of them,
+        # repeating the step would fork the archive, so the remaining changes are read from etcd instead.
         unmoved = [] if tail.batches else roots[:-1]
         for older in (self._after(root) for root in unmoved if root.lineage == tail.root.lineage):
             if older.cut > tail.cut:
@@ -139,22 +139,20 @@ class Cutter:
         return newest_root(self._spool.directory) not in (None, tail.root)
 
     def forget_overtaken(self, tail: Tail) -> None:
-        """Remove archive batches from the local spool once they are no longer needed. The uploaded batches in the chain
-        that `tail` continues are removed if a newer backup covers all of them.
-        """
+        """Remove the uploaded archive batches from the local spool if a newer backup contains all of their changes."""
         root = newest_root(self._spool.directory)
         if root is not None and root != tail.root and tail.cut <= root.end.revision:
             self._forget(root)
 
     def rebased(self, tail: Tail) -> Tail:
-        """Make the archive continue from this host's newest backup, and return the new tail (the buffer of records that
-        follow the last batch). If `tail` has not yet reached that backup's revision, it is returned unchanged.
+        """Make the archive continue from this host's newest backup, and return the new buffer of changes (`Tail`). If
+        `tail` has not reached that backup's revision yet, it is returned unchanged.
 
-        Records that are newer than the backup are rewritten as the first batches after it. This requires that the local
-        spool still has all of them, and that the backup lists every encryption key that they use. Otherwise, the new
-        tail starts at the backup, and the records are read from etcd and checked again.
+        Changes that are newer than the backup are normally rewritten as the first batches after it. This is not
+        possible if some of them are missing from the local spool, or if they use an encryption key that the backup does
+        not list. They are then read from etcd and checked again.
 
-        Raises `OtherHistoryError` if the spooled records contradict the backup.
+        Raises `OtherHistoryError` if the spooled changes contradict the backup.
         """
         root = newest_root(self._spool.directory)
         if root is None or root == tail.root or tail.end.revision < root.end.revision:
@@ -173,11 +171,10 @@ class Cutter:
         return new
 
     def follow_trust(self, tail: Tail | None) -> None:
-        """Apply any change to the repository's trust document (its list of trusted hosts and recipients). If the
-        uploader is holding back archive batches because their keys are outdated, they are rewritten with the current
-        keys.
+        """Switch to the current keys if the repository's list of trusted hosts and recipients (the trust document) has
+        changed. Archive batches that cannot be uploaded because they use outdated keys are rewritten.
 
-        Raises `WriterRevoked` or `SigningKeyInvalid` if the changed document does not trust this host's signing key.
+        Raises `WriterRevoked` or `SigningKeyInvalid` if this host's signing key is no longer trusted.
         """
         if self._sender.held is None and self._repository.trust.number == self._trust:
             return
@@ -283,8 +280,8 @@ class Cutter:
     def _forget(self, root: Root) -> None:
         """Clean up the local spool now that archiving continues from the backup `root`.
 
-        This removes the records of older backups. It also removes the batches that follow any other backup, unless they
-        are still waiting to be uploaded.
+        This removes the state files of older backups, and the archive batches that are based on other backups. Batches
+        that have not been uploaded yet are kept.
         """
         old = (entry for entry in self._spool.entries() if (entry.lineage, entry.root) != (root.lineage, root.sequence))
         waiting = {entry.name for entry in self._sender.waiting()}

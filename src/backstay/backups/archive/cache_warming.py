@@ -20,8 +20,8 @@ _LEAST_REVISIONS = 50_000
 
 
 def warm_cache(repository: Repository, root: Root, batches: int, revision: int) -> None:
-    """Update the cache of recent changes after a new archive batch, if an update is due. `batches` is the number of
-    batches since the backup `root`, and `revision` is where they end.
+    """Update the cache of recent changes if enough changes have been archived. Since the backup `root`, the archive has
+    grown by `batches` batches and has reached `revision`.
 
     Remote repositories are skipped because the batches would have to be downloaded. Errors are logged, not raised.
     """

@@ -44,8 +44,8 @@ def require_reached(newest: int, end: End) -> None:
 
 
 def require_same(sent: Sequence[StoredRecord], end: End) -> None:
-    """Check that etcd still has the same records for the last archived revision (`end`), and raise `OtherHistoryError`
-    if not. `sent` contains the records that etcd returned. Records that compaction has removed may be missing.
+    """Raise `OtherHistoryError` if the records that etcd returned for the last archived revision (`sent`) differ from
+    the archived ones (`end`). etcd may omit records that compaction has removed.
     """
     if (not sent and not end.is_deletion) or not end.hashes.issuperset(map(hash_of, sent)):
         raise OtherHistoryError(

@@ -128,10 +128,10 @@ def find_lost_changes(
     needs_user_keys: bool,
 ) -> str:
     """Check whether etcd has lost changes that were already archived, by comparing its `snapshot` with the archive
-    `batches`. Return a description of the evidence, or an empty string if there is none.
+    `batches`. Return a description of the loss, or an empty string if none was found.
 
-    `differs` is any evidence that was already found during archiving. If `needs_user_keys` is true, a loss is reported
-    only if the archive contains keys that the control plane did not write.
+    `differs` describes any mismatch that was already found during archiving. Set `needs_user_keys` to ignore an archive
+    that contains only keys written by the control plane.
     """
     if needs_user_keys and not any(_has_user_keys(changes.records) for changes in batches.newest_first()):
         return ""

@@ -68,8 +68,8 @@ class Members(Closing):
         self._client: Client | None = None
         self._seconds: Seconds | None = None
         self._notes = deque[Pair](maxlen=MOST_NOTES)
-        """Samples of etcd's revision at a given second, as (second, revision) pairs. Only samples of revisions that the
-        watch has not reached yet are kept here.
+        """Samples of etcd's revision over time, as (second, revision) pairs. A sample is kept here until the watch has
+        reached its revision.
         """
         self._watch: Watch | None = None
         self._end: End | None = None
@@ -82,9 +82,8 @@ class Members(Closing):
         """The number of watch responses received, and the time at which the wait for the next one began."""
 
     def read(self, end: End, seconds: float) -> Changes | None:
-        """Read the next changes to archive, starting after the last archived position (`end`). Return the changes that
-        arrive within `seconds`, up to a few MiB. Return None as long as it has not been verified that etcd's history
-        follows on from the archive.
+        """Return the changes after the last archived revision (`end`) that arrive within `seconds`, up to a few MiB.
+        The result is None until etcd's history has been verified to continue from the archive.
 
         Raises `HistoryEndsError` if etcd's history has diverged or `end` has been compacted, and `MemberLags` if the
         member does not send its changes in time. `EventsWrong` and client errors are propagated.
@@ -179,8 +178,9 @@ class Members(Closing):
             watch.end(noting.problem)
         if watch.problem is not None:
             return Changes(records, ()) if records else None
-        # The history is normally verified when etcd resends the last known revision. If that revision was a deletion
-        # and has been compacted, some etcd releases send no event. The next backup then verifies the history instead.
+        # etcd's history is normally verified by having the watch resend the last archived revision. Some etcd releases
+        # send no event for that revision if it was a deletion and has been compacted. In that case, continue archiving
+        # and leave the verification to the next backup.
         is_proven = self._end is not None or (end.is_deletion and self._opened_at == end.revision)
         reached = max(watch.taken, end.revision) if is_proven else watch.taken
         if was_proven and any(revision < end.revision for _, revision in notes):

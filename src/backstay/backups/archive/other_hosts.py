@@ -1,9 +1,9 @@
 """Detect whether another host is archiving changes. Only the names of its archive batches are read, so no decryption
 key is needed.
 
-If several hosts back up a cluster, archiving is left to the host whose batches follow on from the latest backup. The
-other hosts keep archiving until they see such a batch. A new backup alone does not stop them, so a backup taken from a
-laptop or by an older release does not interrupt archiving.
+If several hosts back up a cluster, only one needs to archive: the host whose batches are based on the latest backup.
+The other hosts stop when they see such a batch, not when they see the backup itself. A backup taken from a laptop or by
+an older release therefore does not interrupt archiving.
 """
 
 from backstay.backups.archive.root_backup import Root

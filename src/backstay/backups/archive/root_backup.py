@@ -62,8 +62,8 @@ class Root:
     sequence: int
     end: End
     keys: frozenset[str] | None = None
-    """The names of the encryption keys that the backup lists, or None if an earlier backstay version wrote this local
-    record of the backup.
+    """The names of the encryption keys that the backup lists, or None if the state file was written by an earlier
+    backstay version.
     """
 
 
@@ -73,8 +73,8 @@ def archive_directory(state: Path, cluster: str) -> Path:
 
 
 def expect_archive(state: Path, cluster: str) -> None:
-    """Prepare for archiving by creating the archive directory. While it exists, each new backup is recorded as the
-    starting point (root) of the change archive, so archiving can start from the next backup without taking another one.
+    """Create the archive directory before archiving starts. While this directory exists, each new backup is recorded as
+    a starting point for the change archive, so archiving does not need a backup of its own.
     """
     with contextlib.suppress(OSError):
         archive_directory(state, cluster).mkdir(mode=0o700, exist_ok=True)
@@ -112,8 +112,8 @@ def put_root(
 def read_roots(directory: Path) -> list[Root]:
     """Return the backups on which archive batches are based, oldest first. Unreadable files are ignored."""
     files = list(_files(directory))
-    # Version 0.2 did not number these files, so backup chains (lineages) from that version are ordered by file
-    # modification time.
+    # Files written by version 0.2 have no number by which to order the backup chains (lineages), so their modification
+    # time is used instead.
     lineages = {file.root.lineage: file[:2] for file in sorted(files, key=lambda file: file[:2])}
     return sorted((file.root for file in files), key=lambda root: (lineages[root.lineage], root.lineage, root.sequence))
 
@@ -124,7 +124,7 @@ def newest_root(directory: Path) -> Root | None:
 
 
 def forget_roots_before(directory: Path, root: Root) -> None:
-    """Remove the state files of the backups older than `root` on which this host's archive batches were previously based."""
+    """Remove the state files that describe the archive's earlier starting points: the backups before `root`."""
     roots = read_roots(directory)
     with translated(directory):
         for old in roots[: roots.index(root)] if root in roots else ():

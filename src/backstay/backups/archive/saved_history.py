@@ -53,8 +53,8 @@ def is_history_saved(
 
 
 def _saved_ends(writer: WriterState, cluster: str, uploaded: Collection[int]) -> Iterator[End]:
-    """Yield the points up to which etcd's history is known to be saved: the end of the newest backup, and the end of
-    each locally stored archive batch whose last revision is in `uploaded`.
+    """Yield the revisions up to which etcd's history is known to be saved. These are the last revision of the newest
+    backup, and the last revision of each local archive batch if that revision is listed in `uploaded`.
     """
     with suppress(OSError, errors.BackstayError):
         for parent in (writer.directory, *file_status.glob(writer.directory, "copies/*")):

@@ -76,13 +76,15 @@ def keep_archive(
     backed_up: Callable[[str], None],
     began: Callable[[str], None] | None = None,
 ) -> None:
-    """Archive the cluster's changes until `is_stopped` returns true.
+    """Archive the cluster's changes until `is_stopped` returns true. Whenever archiving cannot continue, a new backup
+    is taken.
 
-    `report` is called with each status update. Whenever archiving cannot continue, a new backup is taken and
-    `backed_up` is called with its ID. For the archive's initial backup, `began` is called instead, if it is given.
+    * `report` is called with each status update.
+    * `backed_up` is called with the ID of each such backup.
+    * `began`, if given, is called instead of `backed_up` for the archive's initial backup.
 
-    Errors are propagated if the repository cannot be opened the first time, or if they concern this host's signing key
-    or local state.
+    Raises an error if the repository cannot be opened the first time, or if there is a problem with this host's signing
+    key or local state.
     """
     intervals = job.intervals or Intervals()
     snapshot = job.snapshot or SharedSnapshot(job.scratch)
@@ -148,8 +150,8 @@ class _Backups:
     def make_beside(self, follower: Follower) -> None:
         """Take a backup while `follower` keeps running. The backup incorporates the follower's archive batches."""
         if follower.has_lost_batch():
-            # Start a new daily encryption key. The lost file may be the stored copy of the current key (a key slot),
-            # which the last backup also needs.
+            # Switch to a new daily encryption key, because the lost file may be the repository's encrypted copy of the
+            # current key (a key slot). The last backup depends on that file too.
             self.state.end_epoch()
             self.backed_up(self._make(BackupOptions(full_because="an archive file is missing from the storage")))
         else:
@@ -240,8 +242,8 @@ class _Renewal:
             self._at = min(self._at, self._clock.monotonic() + _RETRIES_BEFORE_RENEWAL * retry_seconds)
 
     def is_due(self) -> bool:
-        """Check whether the loop that archives etcd's changes (the follower) should exit. It exits when archiving has
-        been stopped. It also exits when it is time to reopen the repository, but only if the repository is accessible.
+        """Check whether the archiving loop should exit, either because archiving has been stopped or because it is time
+        to reopen the repository. Reopening is postponed while the repository is inaccessible.
         """
         if self._is_stopped():
             return True

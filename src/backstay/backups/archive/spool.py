@@ -57,7 +57,7 @@ class Spool:
     """The local directory that holds the archive batches for `repository`. The directory must exist. Only the archiver
     (`follower`) adds and removes batches.
 
-    If `is_pruned` is true, only the end of each chain of batches is kept. A backup then cannot take the archived
+    `is_pruned` means that only the last few batches of each chain are kept, so a backup cannot read the archived
     changes from this directory.
     """
 
@@ -111,9 +111,9 @@ class Spool:
                     write_durable(self._disk, path, f"{text}\n".encode())
 
     def chain(self, lineage: str, sequence: int, revision: int) -> Sequence[Entry]:
-        """Return the longest unbroken sequence of archive batches that follows a given backup. The backup is identified
-        by its lineage (chain of backups), sequence number and revision. In a pruned spool, the sequence may start later
-        than the backup.
+        """Return the longest unbroken sequence of archive batches after a backup. `lineage` and `sequence` identify the
+        backup, and `revision` is its last revision. If older batches have been pruned from the spool, the result may
+        not start directly after the backup.
         """
         reached: dict[str, tuple[int, int, Entry]] = {}
         for entry in self.entries():

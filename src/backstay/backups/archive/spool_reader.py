@@ -35,9 +35,8 @@ class SpooledHistory:
     clock: Clock
     wait_seconds: float = WAIT_SECONDS
     needs_follower: bool = False
-    """Whether to read the locally stored archive batches (the spool) only while the continuous archiving process is
-    running. If archiving runs from a timer instead, its batches stay in the repository anyway, so including them would
-    only make the backup larger.
+    """Whether to include archived changes in the backup only while the archive service is running. Batches that are
+    archived from a timer stay in the repository anyway, so including them would only make the backup larger.
     """
 
     def __call__(self, memory: WriterMemory, revision: int) -> Archived | None:

@@ -41,9 +41,7 @@ class ArchiveReport:
     problem: str = ""
     # The remaining fields apply only to timer-based archiving.
     paused: str = ""
-    """The reason why the last run did not archive etcd's changes. Unlike an error in the `problem` field, this is not
-    treated as a failure.
-    """
+    """The reason why the last run did not archive etcd's changes. Unlike `problem`, this does not indicate a failure."""
     revision: int = 0
     """The newest revision that this host has archived, or 0 while another host is archiving."""
     restarts: tuple[datetime, ...] = ()
@@ -58,7 +56,9 @@ class ArchiveReport:
     """
     is_abandoned: bool = False
     last_batch: int = 0
-    """The Unix timestamp of the archive batch that contains `revision`, or 0 if that revision is in a backup."""
+    """The Unix timestamp of the archive batch that contains the newest archived revision, or 0 if that revision was
+    saved by a backup instead.
+    """
     stuck_at: int = 0
     """The revision after which the last run failed to read etcd's changes, or 0 if it read all of them."""
 

@@ -1,12 +1,12 @@
 """Check that the last backup lists every encryption key that `backstay serve` has used since that backup was taken.
 
-A point-in-time restore takes its list of encryption keys from the last backup. If a key is not listed, the restored
-server starts without it and returns encrypted values to clients. The values in the backup itself are always covered,
-because the server adds a new key to the list before using it.
+A point-in-time restore takes its list of encryption keys from the last backup. If a later change uses an unlisted key,
+the restored server starts without that key and returns encrypted values to clients. Values in the backup itself are not
+at risk, because the server adds a key to the list before using it.
 
-If the server uses an EncryptionConfiguration, the values that it encrypts look the same as values that the API server
-encrypts. Backups do not list the API server's keys, so the check must distinguish the two. It does so by reading the
-value as a client would, because the server decrypts only the values that it encrypted itself.
+The check must ignore values that the API server encrypted, because backups do not list the API server's keys. If
+`backstay serve` uses an EncryptionConfiguration too, both kinds of value look the same on disk. They are distinguished
+by reading the value as a client, because `backstay serve` decrypts only the values that it encrypted itself.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -22,9 +22,7 @@ ReadValue = Callable[[bytes, int], bytes | None]
 
 
 def lacks_keys(root: Root, earlier: Root, records: Iterable[StoredRecord]) -> bool:
-    """Check whether `records` need an encryption key that has been dropped. A key has been dropped if an earlier backup
-    (`earlier`) lists it but the backup that the archive continues from (`root`) does not.
-    """
+    """Check whether `records` use an encryption key that the backup `earlier` lists but the newer backup `root` no longer does."""
     dropped = (earlier.keys or frozenset()) - (root.keys or frozenset())
     return bool(dropped) and any(name in dropped for name, _, _ in _encrypted(records))
 
@@ -37,9 +35,8 @@ class KeyCheck:
     def __init__(self, read: ReadValue) -> None:
         self._read = read
         self._of_clients: set[str] = set()
-        """The names of the encryption keys that appear to belong to a client, such as the API server, rather than to
-        the embedded server. A key is listed if the last value checked for it had not been encrypted by the embedded
-        server.
+        """The names of the encryption keys that appear to belong to a client, such as the API server. A key is assumed
+        to be a client's if the embedded server did not decrypt the last checked value that uses it.
         """
 
     def require_named(self, records: Iterable[StoredRecord], root: Root) -> None:

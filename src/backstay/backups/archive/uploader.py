@@ -35,8 +35,8 @@ CHECK_SECONDS = 8.0
 _FINISH_SECONDS = 10.0
 _POLL_SECONDS = 0.01
 _LISTED_AT_ONCE = 2000
-"""The number of archive batches that two S3 requests can list. If there are more batches, the storage is checked less
-often so that the cost of checking stays constant.
+"""The number of archive batches that two S3 list requests can return. With more batches than this, the check for lost
+files runs less often so that its cost stays constant.
 """
 _LONGEST_CHECK_PAUSE = 6
 """The maximum factor by which the interval between storage checks can grow."""
@@ -73,10 +73,12 @@ class Sender(Closing):
         self._failures = Counter[str]()
         self._epochs = set[EpochId]()
         self._refused = set[_Backup]()
-        """The backups after which the archive batches in the repository have diverged from those in the local spool directory."""
+        """The backups whose archive batches are no longer uploaded, because the local batches have diverged from those
+        in the repository.
+        """
         self._continued = set[_Backup]()
-        """The backups whose local archive batches have been checked for divergence from the repository during the
-        current round of uploads.
+        """The backups whose local archive batches have already been compared with the repository in the current round
+        of uploads.
         """
         self._check_at = float("-inf")
         self._has_checked = False
@@ -249,8 +251,8 @@ class Sender(Closing):
                     break  # The error is temporary, such as a timeout, and would recur for every remaining batch.
         # Ignore batches that were removed from the spool, along with their keys, during this check.
         lost = {entry.name: lost[entry.name] for entry in self._spool.entries() if entry.name in lost}
-        # Repeated failures to replace a lost file call for a new backup. That would not help while new uploads are
-        # failing too, so do not count the failure in that case.
+        # If a lost file repeatedly cannot be uploaded again, a new backup is taken. Do not count these failures while
+        # all uploads are failing, because a new backup would not help then.
         counts = Counter({name: self._failures[name] + (self._problem is None) for name in lost})
         self._failures, self._lost = counts, lost
         # Aim to spend at most a tenth of the time on listings, which are slow on some storage backends.
@@ -299,12 +301,11 @@ def _loss(what: str, problem: errors.BackstayError) -> errors.BackstayError:
 
 
 def create_slots(repository: Repository, spool: Spool, epoch: EpochId) -> None:
-    """Create the key slots (encrypted copies of the data encryption key) for `epoch` that have never been written to
-    the repository. Also keep a copy of each slot in the local spool directory.
+    """Store the encrypted copies (key slots) of the daily key `epoch` in the repository, unless they have been stored
+    before. An archive batch cannot be decrypted without them.
 
-    An archive batch cannot be decrypted without its key slots. A lost slot cannot just be generated again: its bytes
-    would differ, and would no longer match the SHA-256 recorded by a backup from the same day. This is why copies are
-    kept.
+    Each slot is also saved in the local spool so that it can be uploaded again if it is lost. A newly generated slot
+    would have different bytes, and would not match the SHA-256 recorded by a backup from the same day.
     """
     if all(size_in(spool.store, name) is not None for name in _slot_names(repository, epoch)):
         return

@@ -23,8 +23,9 @@ BUFFER_BYTES = 4 << 20
 _RECORD_COST = 200
 """The memory overhead of one record in bytes, excluding its key and value."""
 _WAITED_SECONDS, _GATHER_SECONDS = 0.001, 0.05
-"""If the watch has caught up and its thread had to wait longer than `_WAITED_SECONDS` for a response, the thread sleeps
-for `_GATHER_SECONDS` to let further responses accumulate. Waking the thread costs more than processing one revision.
+"""Timings for processing watch responses in groups, because waking the reader thread costs more than processing one
+revision. If the watch has caught up and the thread waited longer than `_WAITED_SECONDS` for a response, it sleeps for
+`_GATHER_SECONDS` to let more responses accumulate.
 """
 
 
@@ -36,11 +37,11 @@ class Portion(NamedTuple):
 
 
 class Watch(Closing):
-    """A buffered stream of all key-value records from revision `start` onwards. Compaction may have removed the records
-    of the first revision, `start`.
+    """A buffered stream of all key-value records from revision `start` onwards. The records of `start` itself may be
+    missing because of compaction.
 
-    The watch responses are read from the generator `portions`. The callback `cancel` interrupts that generator if a
-    read is blocked.
+    `portions` is a generator that yields the watch responses, and `cancel` is a callback that interrupts it while it is
+    blocked.
     """
 
     def __init__(

@@ -39,10 +39,10 @@ class Assessed(NamedTuple):
 
 
 def assess(source: BackupSource, store: OpenedStore, settings: BackupSettings) -> Assessed:
-    """Read the control-plane files and assess the backup of `store`. The result is cached and shared by all
-    destinations of the same source.
+    """Read the control-plane files and assess the backup of `store`. The result is cached so that all destinations can
+    share it.
 
-    The trial backup of `run --test` is assessed separately because it has no control-plane files.
+    The trial backup of `run --test` has no control-plane files, so it does not share this result.
     """
     return source.computing.once(
         (assess, settings.cluster, *settings.companions), lambda: _assess(source, store, settings)
@@ -132,8 +132,8 @@ def _compare_files(
 
 
 def _hashes(files: Iterable[CompanionFile], kinds: Sequence[str]) -> dict[str, str]:
-    """Return the kind and SHA-256 of each key file, by path. The kind is included because it can change while the
-    contents stay the same, when a command-line flag starts referring to the file.
+    """Return the kind and SHA-256 of each key file, by path. The kind is included because it can change even if the
+    contents do not: a file is reclassified when a command-line flag starts referring to it.
     """
     keys = (file.listed for file in files if file.listed.kind in kinds or has_encryption_keys("", file.content))
     return {key.path: f"{key.kind} {key.sha256}" for key in keys}

@@ -29,8 +29,8 @@ class AssessmentReport(NamedTuple):
     """The kind and SHA-256 of each backed-up key, certificate and token, by path."""
     backup: str = ""
     expected: Mapping[str, UsableFile] = {}
-    """The control-plane files that the next backup is expected to contain. These are the usable files in this backup,
-    plus the missing files listed in `lost`. Empty in reports written by backstay 0.7.0 or earlier.
+    """The control-plane files that the next backup should contain: the usable files in this backup, and the files that
+    have gone missing (`lost`). Empty in reports written by backstay 0.7.0 or earlier.
     """
     lost: Mapping[str, datetime] = {}
     """The time at which each missing file was first found to be missing, by path."""
@@ -46,8 +46,8 @@ def report_file(state_directory: Path, cluster: str, copy: str) -> Path:
 def save_report(file: Path | None, report: AssessmentReport, backup: str) -> None:
     """Save the results of the checks on a backup.
 
-    If the new report cannot be written, the old one is deleted. Otherwise, a key that has changed would keep differing
-    from the old report, and every run would take another backup.
+    If the new report cannot be written, the old one is deleted. Each run compares the host's key files with the report,
+    so an outdated report could trigger another backup on every run.
     """
     if file is None:
         return

@@ -1,8 +1,8 @@
 """Check whether the encryption keys stored in a backup can decrypt its values.
 
-Values from this host's API server must be decryptable with the EncryptionConfiguration that its flag specifies, because
-a rebuilt machine starts with that file. For an API server on another host, any stored copy of its
-EncryptionConfiguration is accepted.
+If the API server runs on this host, the keys must be in the EncryptionConfiguration that its flag specifies, because a
+rebuilt machine starts the API server with that file. If the API server runs on another host, any copy of its
+EncryptionConfiguration in the backup is accepted.
 """
 
 import json

@@ -90,8 +90,8 @@ class _Finder:
 
     @property
     def findings(self) -> list[Finding]:
-        """Findings for the files that were skipped. An oversized directory is not reported if the user has selected
-        specific files from it.
+        """Findings for the files that were skipped. A directory that is too large to back up is not reported if the
+        user has selected specific files from it.
         """
         left = (
             place
@@ -138,8 +138,8 @@ class _Finder:
                 where=str(self.files.root),
                 why=f"for example, {examples.get(lacking[0], 'the etcd configuration')} was not found",
             )
-        # Paths specified by the user start out with the generic kind `other`. Replace it with the detected kind,
-        # because a restore looks up files by kind.
+        # A restore looks up files by kind, but the paths that the user specifies start with the generic kind `other`.
+        # Replace that with the detected kind.
         self.kinds |= {path: kind for path, kind in found.items() if self.kinds.get(path, OTHER) == OTHER}
         self._problems += [LAYOUT_INCOMPLETE.at(name, f"no {kind} ({examples.get(kind)})") for kind in lacking]
         for place in missing.values():
@@ -154,8 +154,8 @@ class _Finder:
                 self._problems.append(_of_missing(place))
 
     def _is_out_of_sight(self, path: str, layout: str) -> bool:
-        """Check whether `path` is invisible to backstay because backstay is running in a container that does not mount
-        it. The container has the same mounts on every node, so some host-specific files are not mounted.
+        """Check whether backstay is running in a container that does not mount `path`. This can happen with
+        host-specific files, because the container has the same mounts on every node.
         """
         mounts = LAYOUTS[layout].mounts
         has_mounts = os.path.ismount(self.files.path("/etc/kubernetes")) and not self.files.is_present(

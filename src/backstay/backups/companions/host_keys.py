@@ -12,8 +12,8 @@ from backstay.kube.keys import REGISTRY, clean_prefix
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostKeys:
-    """An API server's EncryptionConfiguration. `path` is empty if none is configured, and `text` is also empty if the
-    file is missing.
+    """An API server's EncryptionConfiguration. `path` is empty if none is configured. `text` is empty if none is
+    configured or the file is missing.
     """
 
     path: str = ""

@@ -37,7 +37,7 @@ class UsableFile(NamedTuple):
 
     kind: str
     identity: str
-    """The pod name for a manifest, or the SHA-256 for other files. It does not change if the file is renamed."""
+    """A value that identifies the file even if it is renamed: the pod name for a manifest, or the SHA-256 for other files."""
 
 
 class CompanionLayout(NamedTuple):

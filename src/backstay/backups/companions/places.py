@@ -1,8 +1,8 @@
-"""Locate the control-plane files of a distribution layout on a host.
+"""Locate the control-plane files of a distribution on a host.
 
-Locations are taken from flags, mounts and settings where possible, and fixed paths only add files that are not
-referenced anywhere. If several locations match a file, the first determines its kind. This module reads configuration
-files, but not keys or certificates.
+Files are found through flags, mounts and settings where possible. The distribution's fixed paths add the files that
+none of these refer to. If a file is found in several ways, the first match determines its kind. This module reads
+configuration files, but not keys or certificates.
 """
 
 import contextlib
@@ -268,8 +268,8 @@ def _of_control_plane(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
                 words = container.arguments_of(program) if program else container.words
                 yield from places_of_flags(files, program, words or (), container.on_host)
         except OSError, ValueError:
-            # The invalid manifest is not reported here, because host discovery does that. Still search the manifest for
-            # the EncryptionConfiguration, which is needed to decrypt the backed-up Secrets.
+            # The manifest is invalid, which host discovery reports separately. Search it for the
+            # EncryptionConfiguration anyway, because the backed-up Secrets cannot be decrypted without that file.
             yield from _encryption_in(files, [manifest])
     for program in CONTROL_PLANE:
         if program != "etcd":
@@ -338,8 +338,8 @@ def _of_unit(files: HostFiles, program: str) -> Iterator[Place]:
 def places_of_flags(
     files: HostFiles, program: str, words: Sequence[str], on_host: Callable[[str], str | None] = lambda path: path
 ) -> Iterator[Place]:
-    """Yield the files referenced by a component's flags. Every file that an API server flag specifies directly is
-    required, as are the keys and certificates of the other control-plane components.
+    """Yield the files referenced by a component's flags. For the API server, every file that a flag specifies directly
+    is marked as required. For the other control-plane components, only keys and certificates are.
     """
     for flag, value in file_flags(words):
         if flag == _ENCRYPTION_FLAG:

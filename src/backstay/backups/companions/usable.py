@@ -39,8 +39,8 @@ def missing_files(earlier: Mapping[str, UsableFile], present: Mapping[str, Usabl
 def with_lost_files(files: Sequence[CompanionFile], earlier: Sequence[CompanionFile]) -> Sequence[CompanionFile]:
     """Return the control-plane files in `files`, plus any files from `earlier` that have since gone missing.
 
-    A missing static pod manifest may have been the only reference to other files. If one is missing, all files that are
-    in `earlier` but not in `files` are therefore added too, except for other manifests.
+    When a static pod manifest is lost, the files that only it referred to are no longer backed up either. In that case,
+    the earlier files other than manifests are all added too, unless `files` already contains them.
     """
     lost = missing_files(usable_files(earlier), usable_files(files))
     has_lost_pod = any(file.listed.kind == MANIFEST and file.listed.path in lost for file in earlier)

@@ -4,11 +4,11 @@ both match. Used by `transfer`, `verified_copy` and `copy --dry-run`.
 A copy is the same repository at another location, with the same ID and identical contents. The files stay encrypted, so
 no private key is needed.
 
-Maintenance runs only on the source. The commits that record its changes are copied too, so pruning the copy deletes the
-same files as on the source.
+Maintenance runs only on the source. The manifests that record its changes are copied too, so pruning deletes the same
+files at both locations.
 
-Unreferenced data files are not copied. Maintenance leases and pins (which protect backups from deletion) are not copied
-either, because they apply to only one location.
+Unreferenced data files are not copied. Neither are maintenance leases and pins (markers that protect a backup while it
+is being read), because they apply to only one location.
 """
 
 from collections.abc import Iterator, Mapping, Set
@@ -30,7 +30,9 @@ from backstay.repository.repository import Repository, sha256_text
 from backstay.repository.retention import holds
 
 _STAYS = ("gc/", "pins/", object_names.FORWARDING, object_names.SILENCES)
-"""The name prefixes of leases, pins, the forwarding note and silences. These are specific to one location and are not copied."""
+"""The name prefixes of objects that apply to only one location and are not copied: maintenance leases, pins on backups
+in use, the notice that a repository has moved, and alert silences.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,9 +69,9 @@ def make_plan(repository: Repository, catalogue: Catalogue, target: BlobStore, *
     """Compare `repository` with `target` and return the copy plan. If `catalogue` is corrupt, the plan includes every
     data file and manifest.
 
-    Raises `CopyDiverged` if the target is not a copy of this repository. A file that has a different size at the target
-    also raises this error, unless `repairs` is true or the file is an archive batch or a replacement key slot. Storage
-    errors are propagated.
+    Raises `CopyDiverged` if the target is not a copy of this repository, or if a file has a different size there. Size
+    differences are allowed if `repairs` is true, and are always allowed for archive batches and replacement key slots.
+    Storage errors are propagated.
     """
     here = {blob.name: blob for blob in repository.store.list() if not blob.name.startswith(_STAYS)}
     there = {blob.name: blob for blob in target.list() if not blob.name.startswith(_STAYS)}
@@ -161,10 +163,10 @@ def _refuse_another(repository: Repository, target: BlobStore, there: Mapping[st
 
 def _refuse_diverged(catalogue: Catalogue, target: BlobStore, there: Mapping[str, Blob], here: Set[str]) -> None:
     """Raise `CopyDiverged` if the target repository has diverged from the source. Each manifest at the target must
-    either match the source's or be one that the source has since removed.
+    match the source's, unless the source has since removed it.
 
-    Another process may have copied a manifest that was written after the source's catalogue was read. A manifest that
-    is missing from the catalogue is therefore also accepted if it appears in the source's file listing (`here`).
+    The source's catalogue may be slightly out of date, and another process may already have copied a newer manifest. A
+    manifest is therefore also accepted if it appears in the source's file listing (`here`).
     """
     known = {(manifest.lineage, manifest.sequence): manifest.sha256 for manifest in chain(catalogue)}
     first: dict[str, int] = {}
@@ -186,8 +188,8 @@ def _refuse_diverged(catalogue: Catalogue, target: BlobStore, there: Mapping[str
 
 
 def _is_followed(position: tuple[str, int], here: Set[str]) -> bool:
-    """Check whether the source repository has a manifest that comes after `position` in the same lineage (chain of
-    backups). If so, the source once had the manifest at `position` and has lost it.
+    """Check whether the source has a later manifest than `position` in the same lineage (chain of backups). A later
+    manifest shows that the one at `position` once existed at the source.
     """
     positions = filter(None, map(object_names.parse_manifest_name, here))
     return any(lineage == position[0] and sequence > position[1] for lineage, sequence in positions)

@@ -103,7 +103,7 @@ class VerifiedCopy:
 
     def _update_object(self, source: BlobStore, name: str, blob: Blob | None, sha256: str, *, is_there: bool) -> bool:
         """Copy an object to the target unless the target already has an intact version. Return whether the target has
-        an intact version afterwards, which requires that either the source or the target had one.
+        an intact version afterwards, which is False if neither side had one.
         """
         if blob is None:
             return stored_sha256(self._target, name, self._progress.advance) == sha256
@@ -154,8 +154,8 @@ class VerifiedCopy:
 
 
 def _source_content(source: BlobStore, blob: Blob, sha256: str, progress: Progress) -> Iterator[bytes]:
-    """Yield an object's content from the source. Raises `ObjectDamaged` on a hash mismatch, or on an I/O error if the
-    rest of the repository is readable.
+    """Yield an object's content from the source. Raises `ObjectDamaged` if the hash does not match. An I/O error raises
+    it too, unless the rest of the repository is also unreadable.
     """
     try:
         yield from checked_content(source, blob, sha256, progress)

@@ -119,11 +119,11 @@ class Computing(Closing):
 def compute(
     store: OpenedStore, classification: Classification | None = None, built: CanonicalFile | None = None
 ) -> Computed:
-    """Classify the records of `store` and build its canonical database file, which is the file that a restore must
-    produce. If the caller already has either result, it is reused.
+    """Determine which records of `store` to keep, and build the canonical database file that a restore must reproduce.
+    If the caller passes either result, it is reused.
 
-    If a compaction was in progress, the source still contains records that are due to be deleted. They can be
-    identified only after all records have been read, so the file is then rebuilt without them.
+    If etcd was compacting, the source still contains records that the compaction was about to delete. They can be
+    identified only after all records have been read, so the file is then built a second time without them.
     """
     page_size = store.database.page_size
     if classification is None and native.absent is None:

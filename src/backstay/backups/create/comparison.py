@@ -33,8 +33,8 @@ def break_check(
 
 
 def _indexed_backup(ledger: RepositoryLedger) -> LastBackup | None:
-    """Reconstruct this host's record of its last backup from the index that it keeps for incremental backups. backstay
-    0.3.0 stored only that index.
+    """Reconstruct this host's summary of its last backup from the index that is kept for incremental backups. This is
+    needed after an upgrade from backstay 0.3.0, which stored only the index.
     """
     if (memory := ledger.state.memory(ledger.cluster)) is None:
         return None
@@ -51,8 +51,8 @@ def _indexed_backup(ledger: RepositoryLedger) -> LastBackup | None:
 
 
 def _compare_with_earlier_host(ledger: RepositoryLedger, max_key_loss: float, found: Compared) -> Break | None:
-    """Check this host's first backup for data loss. The host has no earlier backup of its own, so it compares with the
-    previous host's last backup, which `admit` recorded. Returns None for any later backup.
+    """Check this host's first backup for data loss. With no earlier backup from this host, the backup is compared with
+    the last one from the previous backup host, which `backstay admit` recorded. Returns None for any later backup.
     """
     if found.memory.remembered:
         return None
@@ -68,12 +68,11 @@ def _compare_with_earlier_host(ledger: RepositoryLedger, max_key_loss: float, fo
 
 
 def _hold_if_broken(ledger: RepositoryLedger, older: LastBackup, found: Compared, max_key_loss: float) -> Break | None:
-    """Check whether the new backup continues the revision history of the `older` backup. If it does not, put `older` on
-    hold to protect it from deletion, and return the evidence (the history break). Does nothing if the cluster already
-    has an open hold or `older` no longer exists.
+    """Protect the `older` backup from deletion with a hold if the new backup does not continue its revision history,
+    and return the evidence of that break. Does nothing if the cluster already has an open hold or `older` no longer
+    exists.
 
-    A drop in the number of keys is not handled here. `history.retained` handles it, because that module also considers
-    the backups between these two.
+    A drop in the number of keys is left to `history.retained`, which also considers the backups between these two.
     """
     broken = find_break(found.new.state, older.fingerprint(), older.id, max_key_loss)
     if broken is None or broken.kind.is_deletion or ledger.open_holds():

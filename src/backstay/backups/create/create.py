@@ -306,8 +306,8 @@ def _write(
     # Reload the recipients, so that the backup is not encrypted only to a key that was replaced during the snapshot.
     repository.refresh_trust()
     epoch = state.epoch(repository, now, entropy)
-    # Keep an extra (unscheduled) backup incremental even on a new day. A full backup would make this host discard the
-    # daily key that it needs to decrypt last night's backup.
+    # A new day normally starts with a full backup, but keep an extra (unscheduled) backup incremental. After a full
+    # backup, this host would discard the daily key that it needs to decrypt last night's backup.
     rule = replace(options.rule, kept_epochs=state.kept_epochs(repository) if options.is_extra else ())
     writer = Writer(key=key, epoch=epoch, now=now, entropy=entropy, spill=scratch, progress=progress, rule=rule)
     return back_up(repository, content.store, content.computed.classification, draft, memory, writer)
@@ -399,10 +399,9 @@ def _record(repository: Repository, key: SigningKey, manifest: Manifest, found: 
 def _findings(
     repository: Repository, manifest: Manifest, content: _Content, unstored: Iterable[Finding]
 ) -> tuple[Finding, ...]:
-    """Return findings for anything that is missing from the backup, followed by the findings in `unstored`.
-
-    `unstored` reports related state that could not be saved. A full disk makes several of those steps fail, so only one
-    finding per code is kept.
+    """Return findings for anything that is missing from the backup, followed by those for related state that could not
+    be saved (`unstored`). The latter are limited to one per code, because a full disk makes several writes fail in the
+    same way.
     """
     by_code = {finding.code: finding for finding in unstored}
     return (*content.assessed.report.findings, *_missing_slots(repository, manifest), *by_code.values())
@@ -471,8 +470,8 @@ def examine(
 def refuse_too_large(store: OpenedStore) -> None:
     """Raise `RecordTooLarge` if a record exceeds the size limit, or `FormatError` if a page is corrupt.
 
-    A large record spans overflow pages, and the B+tree refers only to the first of them. It is therefore enough to read
-    the pages that precede a large gap in the page numbers.
+    A large record spans overflow pages, which the B+tree does not list, so it leaves a large gap in the leaf page
+    numbers. Only the pages just before such a gap need to be read.
     """
     database, limit = store.database, compression.LARGEST_CONTENT
     for number, following in pairwise((*sorted(store.leaf_numbers()), database.meta.high_water)):
@@ -490,11 +489,11 @@ def refuse_too_large(store: OpenedStore) -> None:
 
 
 # --- free space ---
-# Check for free space before writing a full backup: in the repository if it is a local directory, and otherwise in this
-# host's memory or scratch directory.
+# Check for free space before writing a full backup. If the repository is a local directory, the space is needed there.
+# Otherwise, it is needed in this host's memory or scratch directory.
 #
-# The compressed size is estimated from samples of the source. Records compress better once they are sorted by key, so
-# only half of the estimate is required, to avoid rejecting a backup that would fit.
+# The compressed size is estimated from samples of the source. The real backup compresses better because its records are
+# sorted by key. Only half of the estimate is therefore required, to avoid rejecting a backup that would fit.
 
 
 _SAMPLES, _SAMPLE_BYTES = 64, 64 << 10

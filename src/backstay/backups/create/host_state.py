@@ -109,14 +109,14 @@ class WriterState(StateFiles):
 
     @property
     def original(self) -> WriterState:
-        """The local state that contains this host's signing key. This is `self`, unless `self` belongs to a copy of a
-        repository, which uses the original repository's key.
+        """The local state that contains this host's signing key. This is normally `self`, but a copy of a repository
+        uses the state of the original repository.
         """
         return self
 
     def at(self, location: str) -> WriterState:
-        """Return this host's local state for the repository at `location`. A copy of the repository that this host made
-        there has its own state. For any other location, the state of the original repository is returned.
+        """Return this host's local state for the repository at `location`. If this host has copied the repository to
+        that location, the copy has its own state. Otherwise, the original repository's state is returned.
         """
         copy = StateOfCopy(self.original, location)
         return copy if file_status.exists(copy.directory) else self.original
@@ -218,9 +218,8 @@ class WriterState(StateFiles):
         """Return the encryption key for an archive batch: the daily key of the last full backup if it is usable,
         otherwise today's key.
 
-        The older key is preferred because a host that is reverted to yesterday's state loses today's key. That host
-        must still be able to read its batches in order to detect lost changes. The key of the last full backup is
-        retained in any case.
+        A host that is reverted to yesterday's state loses today's key, but it must still read its batches to detect
+        lost changes. The older key is therefore preferred. The host keeps the key of the last full backup anyway.
         """
         if not repository.is_sealed:
             return None
@@ -228,7 +227,7 @@ class WriterState(StateFiles):
         return self._key_of_days(repository, days, now, entropy)
 
     def _key_of_days(self, repository: Repository, days: Sequence[int], now: datetime, entropy: Entropy) -> EpochKey:
-        """Return a usable encryption key for the first of `days` that has one, or create a key for today."""
+        """Return the first usable daily encryption key, trying `days` in order. If there is none, create a key for today."""
         number = repository.trust.number
         self._remove_old_epochs(now)
         damaged = set(map(object_names.slot_epoch, repository.damage_reports.read()))
@@ -338,8 +337,8 @@ class WriterState(StateFiles):
         return LastBackups(self._directory, cluster, "left", self._disk)
 
     def remembered(self, cluster: str) -> Iterator[RememberedPoint]:
-        """Yield the revision and time of this host's last backup. Also yield them for any older backup with a higher
-        revision that backstay 0.3.0 or earlier recorded. Unreadable files are skipped.
+        """Yield the revision and time of this host's last backup. backstay 0.3.0 and earlier also recorded older
+        backups that had a higher revision, and those are yielded too. Unreadable files are skipped.
         """
         for path in self._points(cluster):
             with contextlib.suppress(OSError, errors.BackstayError), path.open("rb") as file:
@@ -407,15 +406,15 @@ class WriterState(StateFiles):
             self._note(self._directory / f"merge-{row}", "")
 
     def own_marks(self) -> frozenset[str]:
-        """Return the SHA-256 hashes of the recent commits with which this host marked backups for deletion, including
-        commits that it inherited. If an attacker marks backups with a stolen signing key, those commits do not appear
-        here.
+        """Return the SHA-256 hashes of the recent commits with which this host marked backups for deletion. Other
+        hosts' commits are included if this host has accepted them as the result of an earlier retention policy. Commits
+        that an attacker makes with a stolen signing key do not appear here.
         """
         return frozenset(path.name.rpartition("-")[2] for path in self._files(_MARK))
 
     def remember_marks(self, commits: Iterable[Manifest]) -> None:
-        """Remember the commits in which this host marked backups for deletion, so that those marks are not reported as
-        unexpected later. Remembering a commit does not authorise any deletion.
+        """Record the commits with which this host marked backups for deletion, so that it does not report those
+        deletions as unexpected later. This record does not authorise any deletion.
         """
         # Ignore write errors. The backups have already been marked for deletion, so at worst those marks are reported
         # as unexpected.
@@ -457,10 +456,11 @@ class WriterState(StateFiles):
                 yield found[1], int(found[2]), data.decode("ascii", "replace").strip()
 
     def _require_trust(self, repository: Repository) -> None:
-        """Raise `RepositoryRolledBack` if a trust document that this host has seen was removed or replaced.
+        """Raise `RepositoryRolledBack` if a version of the trusted key list (trust document) that this host has seen
+        was removed or replaced.
 
-        An older document may still list a revoked host or a removed recipient. An attacker who has a superseded root
-        key could also write any number of other documents in its place.
+        Removing it could reinstate a revoked host or a removed recipient. An attacker who has a superseded root key
+        could also replace it with any number of forged versions.
         """
         hashes = {trust.number: trust.sha256 for trust in repository.trust_history}
         for path in self._files(_TRUST):
@@ -509,9 +509,8 @@ class WriterState(StateFiles):
                 self._note(path, data.decode())
 
     def keep_holds(self, repository: Repository) -> None:
-        """Protect retention holds, and the notes that release them, from deletion. Save a local copy of each new file,
-        and upload any that have disappeared from the repository. No other file refers to them, so their deletion would
-        otherwise go unnoticed.
+        """Keep local copies of the files that place and release retention holds, and upload any that have disappeared
+        from the repository. No other file refers to them, so their deletion would otherwise go unnoticed.
         """
         directory = self._directory / _DOCUMENTS
         with contextlib.suppress(OSError, errors.BackstayError):  # Ignore errors, because the next backup tries again.
@@ -595,10 +594,11 @@ class StateOfCopy(WriterState):
         self._original.lend_epochs(repository)
 
     def see_trust(self, repository: Repository) -> None:
-        """Record this repository's trust document, which lists the trusted keys.
+        """Record this copy's trust document (its list of trusted keys), after checking that it is not older than the
+        original repository's.
 
-        First check that the document is not older than the one in the original repository. An older document may be
-        missing a key revocation, so an outdated repository does not accept backups until it is repaired.
+        An older document may be missing a key revocation, so an outdated copy does not accept backups until it is
+        repaired.
         """
         self._original._require_trust(repository)
         super().see_trust(repository)
@@ -609,8 +609,8 @@ class StateOfCopy(WriterState):
         return bool(self._files(_POINT))
 
     def last_backups(self, cluster: str) -> LastBackups:
-        """Return the fingerprints (data summaries) of the last backups in a repository that was copied from another.
-        Until this host writes a backup directly to the copy, the last backup that was copied there is used.
+        """Return this host's summaries of the last backups in this copy of the repository. Until the host writes a
+        backup directly to the copy, the last backup that was copied there is used.
         """
         destination = f"{self._original.directory.name} {self.directory.name}"
         state = self._original.directory.parent
@@ -621,14 +621,15 @@ class StateOfCopy(WriterState):
         for lineage in catalogue.lineages:
             if lineage.head is not None:
                 self.see(lineage.head)
-        # Ignore errors. At worst, the copy retains one additional backup if backups are ever written to it directly.
+        # Ignore errors. At worst, if backups are later written directly to the copy, it keeps one more backup than
+        # necessary.
         with contextlib.suppress(errors.BackstayError):
             self.remember_copied(source, catalogue.points)
 
     def remember_copied(self, source: WriterState, points: Sequence[Manifest]) -> None:
-        """After a repository has been copied, save the revisions and hashes of this host's last backup if it is among
-        the copied backups (`points`). The first backup written to the new repository can then be compared with it to
-        detect data loss.
+        """Save the revisions and hashes of this host's last backup if it is among the backups that were just copied
+        (`points`). The first backup that is written directly to the copy can then be compared with it to detect data
+        loss.
         """
         names = {point.id for point in points}
         for cluster in {point.cluster for point in points}:
@@ -650,8 +651,8 @@ class StateOfCopy(WriterState):
         lineage, _, sequence = last.id.partition("-")
         if any(own == lineage and head >= int(sequence) for own, head, _ in self.seen_manifests()):
             return last
-        # This backup is missing from the copy of the repository, so the copy will assign the same ID to a different
-        # backup. Use sequence number 0 so that the two are not confused.
+        # This backup was never copied, so the copy of the repository will assign its ID to a different backup. Change
+        # its sequence number to 0 so that the two are not confused.
         return replace(last, id=f"{lineage}-0")
 
 

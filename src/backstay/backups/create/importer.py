@@ -270,8 +270,8 @@ def run(
 
 @dataclass(frozen=True, slots=True)
 class ImportDestination:
-    """Where the imported backups are stored: their cluster, and the lineage (chain of backups) to start with. `others`
-    detects other imports that are running at the same time.
+    """The cluster and the initial lineage (chain of backups) to which imported backups are added. `others` detects
+    concurrent imports.
     """
 
     cluster: str
@@ -347,8 +347,8 @@ def _lineage(repository: Repository, catalogue: Catalogue, cluster: str, time: d
 # Detect a concurrent import of the same backups.
 #
 # Two imports may both find that a backup is missing from the repository. Each import therefore checks again just before
-# committing, and once more if another writer commits first. If both imports start a new backup chain (lineage), they
-# derive the same ID for it, so only one of them can create its first manifest.
+# committing, and once more if another writer commits first. If both need a new backup chain (lineage), they derive the
+# same ID for it, so only one of them succeeds in creating it.
 
 
 _LINEAGE_DIGITS = 16

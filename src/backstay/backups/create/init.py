@@ -76,8 +76,8 @@ def is_of_kit(recipient: TrustedRecipient) -> bool:
 
 
 def as_inherited(recipient: TrustedRecipient, repository: str) -> TrustedRecipient:
-    """Prepare a recipient (public key) of `repository` for use in a new repository. A recipient labelled `recovery` is
-    renamed, because the new repository needs that label for its own recovery kit.
+    """Return a recipient (public key) of `repository` as it should appear in a new repository. The label `recovery` is
+    changed, because the new repository needs that label for its own recovery kit.
     """
     if recipient.label != RECOVERY_LABEL:
         return recipient

@@ -66,11 +66,11 @@ class RepositoryLedger:
         return stored_backups(read_catalogue(self.repository))
 
     def own_backups_since(self, known: Sequence[LastBackup]) -> Iterator[StoredBackup]:
-        """Yield this host's backups that are newer than the ones it has recorded locally (`known`).
+        """Yield the backups that this host took after the ones in its local state (`known`).
 
-        Each lineage (chain of backups) is searched from newest to oldest. The search stops at the first backup that was
-        taken with this host's current state directory. That backup is yielded, as are any newer backups from this host
-        that were not checked for data loss.
+        Each lineage (chain of backups) is searched from newest to oldest, yielding this host's backups that were not
+        checked for data loss. The search ends at the first backup that was taken with this host's current state
+        directory, which is yielded too.
         """
         if not self.state.has_signing_key():
             return
@@ -101,12 +101,12 @@ class RepositoryLedger:
         lineage = lineage_of(found.previous)
         previous = sequence_of(found.previous)
         earlier = [point for point in catalogue.points if point.lineage == lineage and point.id != new.id]
-        # Also include backups that other hosts took after the previous one. This host cannot determine whether they
-        # were taken before or after etcd lost data.
+        # Also consider the backups that other hosts have taken since this host's previous backup. This host cannot
+        # determine whether they were taken before or after etcd lost data.
         end = new.sequence if new.lineage == lineage else math.inf
         later = [point for point in earlier if previous < point.sequence < end]
-        # This host may have taken backups while it could not write its local state, and those were not checked for data
-        # loss. Include the last of them, because once the new backup follows it, it would appear to have been checked.
+        # Backups that this host took while it could not write its local state were not checked for data loss. Include
+        # the last of them explicitly, because it now has a successor and would otherwise appear to have been checked.
         unremembered = [point.id for point in later if (point.writer, point.comparison) == (new.writer, NOT_COMPARED)]
         waiting = uncompared_points(self.repository, catalogue).union(unremembered[-1:])
         copies = [*self._previous(catalogue, found), *(point for point in later if point.id in waiting)] or earlier[-1:]
@@ -138,11 +138,11 @@ class RepositoryLedger:
         return name
 
     def is_new_host(self, found: Compared, name: str) -> bool:
-        """Check whether this host may be a spare machine, because it is unrelated to the host that signed backup
-        `name`.
+        """Check whether this host may be a spare machine rather than part of the production cluster that the backup
+        `name` came from.
 
-        The two hosts are related if both wrote to the same lineage (chain of backups) before the recovery. The result
-        is also False if the backup was signed by this host, by an unknown host or by a host that has been revoked.
+        It is not a spare if, before the recovery, it wrote to the same lineage (chain of backups) as the host that
+        signed that backup. The result is also False if the signer is this host, is unknown or has been revoked.
         """
         own_key = self.state.signing_key().public
         backups = self.backups()
@@ -215,10 +215,11 @@ class RepositoryLedger:
             self._end(stored, _recovered(recovery), recovery.member)
 
     def record_return(self, hold: BreakHold, names: Sequence[str], new: LastBackup) -> None:
-        """Record that the data from this host's backups under a retention hold is back in etcd.
+        """Record that the data in this host's backups `names` is back in etcd, so that `hold` no longer needs to
+        protect them from deletion.
 
-        A hold can protect backups from several hosts. Each host stores a note that allows its own backups to expire,
-        and the last host ends the hold.
+        A hold can cover backups from several hosts. Each host releases its own backups, and the last host to do so ends
+        the hold.
         """
         holds = self._open_by_id()
         if (stored := holds.get(hold.id)) is None:

@@ -54,8 +54,8 @@ def lineage_change(found: Compared, repository_id: str, max_key_loss: float) -> 
     if found.has_left_history or is_recovered:
         return LineageChange(_why_left(state, last.state))
     if remembered and _has_other_id(last, new.cluster_id):
-        # Use a separate lineage (chain of backups) for each cluster ID. The hosts that share a lineage take turns to
-        # back it up. If the cluster split in two and both parts kept the same lineage, one of them would never be
+        # Use a separate lineage (chain of backups) for each cluster ID. Hosts that share a lineage take turns to back
+        # up the cluster. If the cluster split in two and both parts kept the same lineage, one part would never be
         # backed up.
         own = first_continued(older for older in reversed(remembered) if not _has_other_id(older, new.cluster_id))
         lineage = lineage_of(own.id) if own else _shared_id(repository_id, new, present)

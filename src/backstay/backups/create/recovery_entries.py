@@ -20,16 +20,16 @@ def recovery_entries(
     repository: Repository, backup: Manifest, state: Fingerprint, remembered: Sequence[LastBackup]
 ) -> list[Entry]:
     """Return an audit log entry for each recovery since the last backup that has not been logged yet. The recoveries
-    are read from `state`, the summary of the data in the new `backup`.
+    are read from the summary of the new backup's data (`state`).
 
-    Rollbacks are not logged here; `recover --rollback` writes its own entry. A rollback does remove the recovery's ID
-    from etcd's data, but so does reverting a machine, so a missing ID is not evidence of a rollback.
+    Rollbacks cannot be detected here. A rollback removes the recovery's ID from etcd's data, but so does reverting a
+    machine. `recover --rollback` therefore writes its own entry.
     """
     if remembered:
         made = state.recoveries_since(remembered[-1].state)
     else:
-        # This host has no earlier backup to show which recoveries are new. Log only the last recovery, and only if this
-        # backup starts a new backup chain, as the first backup of a new host does after a recovery.
+        # Without an earlier backup, this host cannot determine which recoveries are new. After a recovery, a new host's
+        # first backup starts a new backup chain, so log the last recovery only in that case.
         made = list(state.recoveries[-1:]) if backup.sequence == 1 else []
     if not made:
         return []

@@ -1,8 +1,8 @@
-"""Record in a repository that deleted keys have been restored, so that the backups from before the deletion can expire.
-`history.holds` determines whether the keys are back.
+"""Let the backups from before a deletion expire again once the deleted keys have been restored. `history.holds`
+determines whether the keys are back.
 
-Those backups are protected by a retention hold, which can cover backups from several hosts. Each host stores a note
-that releases its own backups from the hold. The hold ends once all of them are released.
+Until then, a retention hold protects these backups, which may come from several hosts. Each host records in the
+repository that its own backups are released, and the hold ends when all of them are.
 """
 
 from collections.abc import Mapping, Sequence

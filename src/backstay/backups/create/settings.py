@@ -42,8 +42,8 @@ class BackupSettings:
     counts_elsewhere: CountsSince = lambda _: ()
     """A callback that returns the etcd key counts recorded at the cluster's other destinations."""
     settle_accepted: Callable[[Sequence[Finding]], Sequence[Finding]] = lambda findings: findings
-    """A callback that takes this destination's data loss findings and returns the unresolved ones. The operator may
-    have acknowledged a loss while this destination was unavailable. The callback resolves such a loss here too.
+    """A callback that filters this destination's data loss findings down to the unresolved ones. If the operator
+    acknowledged a loss while this destination was unavailable, the callback also applies that acknowledgement here.
     """
     configured: Collection[str] | None = None
     """The names of all clusters in backstay.toml, or None if unknown. If this etcd was backed up under a name that is

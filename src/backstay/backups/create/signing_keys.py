@@ -29,8 +29,8 @@ _KEPT_OF_LABEL = 70
 
 
 class KeyPlan(NamedTuple):
-    """A signing key that is about to be added to a repository. `writer` is its entry in the list of trusted keys. If it
-    replaces another key, `replaced` is the revoked entry for that key.
+    """A signing key that is about to be added to a repository. `writer` is the new key's entry in the list of trusted
+    keys. `replaced` is the revoked entry of the key that it replaces, if any.
     """
 
     key: SigningKey

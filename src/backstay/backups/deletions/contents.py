@@ -1,5 +1,5 @@
-"""Find the objects that belonged to a deleted namespace or CRD. These are the objects that `kube restore` would
-recreate, as far as their keys show.
+"""Find the objects that belonged to a deleted namespace or CRD. The result approximates what `kube restore` would
+recreate, because it is based mainly on the objects' etcd keys.
 """
 
 from collections.abc import Collection, Iterable, Iterator

@@ -1,5 +1,5 @@
-"""Track the namespaces and CRDs in a running etcd. They are listed in full only on the first check, after a gap in the
-observed changes, or if etcd no longer matches the tracked state.
+"""Track the namespaces and CRDs in a running etcd, normally by applying the changes since the last check. A full
+listing is needed only on the first check, after changes were missed, or if the tracked list no longer matches etcd.
 """
 
 import json
@@ -135,14 +135,14 @@ def _updated_items(
     if changes is not None:
         changed = {change.key for change in changes if change.key.startswith(start)}
         items = {key: item for key, item in known.items() if key.encode() not in changed} | dict(read(changed))
-        # Confirm the result against etcd's key count. The revision alone cannot reveal a restore, because a restored
-        # etcd may already be past the last revision that this host saw. Counting does not read any values.
+        # Compare the result with etcd's key count to detect a restore. The revision alone is not enough, because a
+        # restored etcd may already be past the last revision that this host saw. Counting does not read any values.
         if client.kv.range(start, range_end=prefix_end(start), revision=revision, count_only=True).count == len(items):
             return items
     listed = [one for page in client.kv.range_pages(start, revision=revision, keys_only=True) for one in page.items]
     unchanged = (_key_of(one) for one in listed if is_known(one) and one.mod_revision <= last.revision)
-    # Re-read objects that were terminating. A restore brings them back with their old revisions, so they would look
-    # unchanged.
+    # Read the objects that were terminating again. A restore may have brought them back with their old revisions, which
+    # would make them look unchanged.
     items = {key: known[key] for key in unchanged if not known[key].is_terminating}
     return items | dict(read(one.key for one in listed if _key_of(one) not in items))
 

@@ -16,10 +16,10 @@ from backstay.repository.repository import Repository
 def deletion_notices(
     deletions: Sequence[Deletion], points: Sequence[Manifest], point: Manifest, revision: int
 ) -> Iterator[str]:
-    """Yield notices about deletions that happened before the chosen restore point and are still unresolved. The restore
-    point is `revision` of the backup `point`. Only the largest deletions are included, up to `MOST_SHOWN`.
+    """Yield warnings that the chosen restore point (the backup `point` at `revision`) is missing data because of
+    earlier deletions that have not been undone. Only the `MOST_SHOWN` largest deletions are included.
 
-    Each notice suggests a restore point, from the backups in `points`, that still has the deleted data.
+    Each warning suggests a restore point among the backups in `points` that still has the deleted data.
     """
     whole = {one.id for one in points if one.lineage == point.lineage and not one.is_state_only}
     here = (one.saved_in([saved for saved in one.saved_states if saved.backup in whole]) for one in deletions)
@@ -33,9 +33,8 @@ def deletion_notices(
 
 
 def doubt_about_extra_backup(repository: Repository, point: Manifest, deletions: Sequence[Deletion]) -> str:
-    """Return the warning that `point` is an extra (unscheduled) backup, as built by `extra_backup_warning`. No warning
-    is returned if the backup was taken to save the deleted objects after they had been restored. Storage errors are
-    propagated.
+    """Return a warning if `point` is an extra (unscheduled) backup, or an empty string otherwise. There is no warning
+    if it is the first backup that was taken after the deleted objects had been restored. Storage errors are propagated.
     """
     warning = extra_backup_warning(repository, point)
     if not warning or not deletions:
@@ -49,11 +48,10 @@ def doubt_about_extra_backup(repository: Repository, point: Manifest, deletions:
 
 
 def has_saved_return(deletions: Sequence[Deletion], previous: int, revision: int) -> bool:
-    """Check whether deleted objects were restored between two backups, which are at the revisions `previous` and
-    `revision`.
+    """Check whether deleted objects were fully restored between the backups at revisions `previous` and `revision`.
 
-    A partial restore does not count. The result is False if any backed-up namespace or CRD that was deleted at the same
-    time as those objects, or later, is still missing.
+    The restore counts as incomplete if any backed-up namespace or CRD from the same or a later deletion is still
+    missing.
     """
     back = [one for one in deletions if one.is_back and previous < (one.restored or 0) <= revision]
     if not back:

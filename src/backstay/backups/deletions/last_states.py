@@ -12,8 +12,8 @@ from backstay.history.holds import LastState, LossFinding
 
 
 def records_of(event: Event, deletions: Sequence[Deletion]) -> list[Deletion]:
-    """Return the recorded deletions that belong to the data loss `event`. Only deletions whose data was saved are
-    included. The first one points to the data from before the event.
+    """Return the logged deletions that belong to the data loss `event` and whose data was saved. The first of them
+    identifies the restore point from before the event.
     """
     if not event.backup.is_deletion:
         return []
@@ -22,9 +22,8 @@ def records_of(event: Event, deletions: Sequence[Deletion]) -> list[Deletion]:
     during = [one for one in deletions if one.saved_contents and since <= one.noticed and one.began_by < until]
     during.sort(key=lambda one: one.revision or 0)
     named = [one for one in during if one.is_namespace and one.name in event.namespaces]
-    # Prefer the deletion of a namespace to a drop in the number of keys, because a drop dates the incident less
-    # reliably. It can begin with an unrelated deletion, and it shows up only after the namespace is already
-    # Terminating.
+    # Prefer a namespace deletion to a drop in the key count, because it shows more reliably when the incident began. A
+    # drop can start with an unrelated deletion, and it becomes visible only after the namespace is already Terminating.
     massive = [one for one in during if one.massive_at and one.key != MANY_KEYS]
     falls = [one for one in during if one.key == MANY_KEYS]
     return named or massive or falls[-1:]

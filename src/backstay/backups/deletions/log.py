@@ -43,8 +43,8 @@ class SavedState:
     """The repository or plain file, in the form that `kube restore` accepts."""
     until: float
     backup: str = ""
-    """The ID of the backup that contains the data, or on which the change archive is based. Empty for plain files and
-    for archive entries written by 0.8.0.
+    """The ID of the backup that contains the data. If the data is in the change archive, this is the backup that the
+    archived changes follow. Empty for plain files, and for archived data that was recorded by backstay 0.8.0.
     """
     is_file: bool = False
     is_archived: bool = False
@@ -65,8 +65,8 @@ class Deletion:
     revision: int | None = None
     """The last revision before the deletion, or None if etcd had already compacted it."""
     massive_at: int | None = None
-    """The revision at which this deletion may have become large enough to be a mass deletion. Confirming that requires
-    a key count, so a backup must be taken even if the change archive already has the data.
+    """The revision at which this deletion became a suspected mass deletion. Only a backup can confirm this by counting
+    the keys, so a backup must be taken even if the change archive already has the data.
     """
     is_held: bool = False
     """Whether a mass deletion warning refers to the restore point for this deletion. If so, the deletion is not removed
@@ -85,12 +85,13 @@ class Deletion:
     is_by_restore: bool = False
     """Whether the namespace or CRD was recreated by `kube restore` rather than by a controller."""
     restored: int | None = None
-    """The first revision at which all of the deleted objects were seen to exist again. It is set only if this host
-    saved the data from before the deletion in a backup, or if `is_held` is true.
+    """The first revision at which all of the deleted objects were seen to exist again. It is tracked only if this host
+    backed up the data from before the deletion, or if a mass deletion warning refers to the deletion (`is_held`).
     """
     needs_backup: bool = False
-    """Whether a backup is still needed, from this host or another. It must save the data from before the deletion or,
-    once the objects are back, the data at the `restored` revision.
+    """Whether this deletion still needs a backup from any host. At first, a backup is needed to save the data from
+    before the deletion. Once the objects have been restored, another may be needed to save the data at revision
+    `restored`.
     """
     is_compacted: bool = False
     """Whether the revision that has to be backed up was compacted by etcd after the deletion was detected."""
@@ -170,8 +171,8 @@ class Deletion:
 
     @property
     def deserves_notice(self) -> bool:
-        """Whether to send a notification about this deletion. Objects that a controller has recreated are not treated
-        as restored, because their volumes and databases may now be empty.
+        """Whether to send a notification about this deletion. One is sent even if a controller has recreated the
+        objects, because their volumes and databases may now be empty.
         """
         if self.is_by_restore and self.is_back:
             return False
@@ -182,8 +183,8 @@ class Deletion:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Fall:
-    """A drop in the number of user keys, which may be the start of a mass deletion. `keys` is how far the count has
-    fallen since `revision`, and `time` is when it was last seen to fall.
+    """A drop in the number of user keys, which may be the start of a mass deletion. The count has fallen by `keys`
+    since `revision`, and `time` is when the last decrease was seen.
     """
 
     revision: int = 0
@@ -201,17 +202,17 @@ class DeletionLog:
     extra_backups: tuple[float, ...] = ()
     fall: Fall = Fall()
     unchanged: tuple[int, int] = (0, 0)
-    """Two revisions between which the list of namespaces and CRDs (the inventory) did not change. Storing them here
-    avoids rewriting the inventory file, which can be large.
+    """A range of revisions in which no namespace or CRD changed. Recording the range here avoids rewriting the file
+    that lists them (the inventory), which can be large.
     """
 
     def age_of(self, deletion: Deletion) -> timedelta:
-        """Return the age of a deleted namespace or CRD. Extra backups are rationed, and some are reserved for deletions
-        of old namespaces.
+        """Return the age of a deleted namespace or CRD. The age matters because extra backups have a quota, part of
+        which is reserved for deletions of old namespaces.
 
-        A recently restored namespace looks new, so its age at the previous deletion is used if that is greater.
-        Deletions before that one are ignored. Otherwise, a CI pipeline that keeps reusing an old namespace's name would
-        use up the reserved backups.
+        A recently restored namespace looks new, so its age at the previous deletion is used if that is greater. Only
+        the previous deletion counts. Otherwise, a CI pipeline that keeps reusing an old namespace's name would use up
+        the reserve.
         """
         earlier = [one for one in self.deletions if one.key == deletion.key and one.noticed < deletion.noticed]
         return max(one.age for one in (*earlier[-1:], deletion))

@@ -47,8 +47,8 @@ deletions, the count is taken from the last backup, because backing up the delet
 _AGE_OF_FALL = timedelta(days=2)
 """The age assumed for the deleted data when the key count drops sharply.
 
-The number of extra (unscheduled) backups is limited, and some are reserved for the deletion of old namespaces. A drop
-may consist only of objects owned by pods, so it is given a low age and cannot use up that reserve.
+Extra (unscheduled) backups have a quota, part of which is reserved for deletions of old namespaces. The drop may
+involve only objects owned by pods, so the age is kept low to prevent it from using up that reserve.
 """
 
 
@@ -128,8 +128,8 @@ class DeletionWatch:
             self._stored_inventory = inventory
 
     def _store_log(self) -> None:
-        """Write the deletion log. A write error is ignored if only the read position and the tracked drop in the key
-        count would be lost, because the next poll can read those changes again.
+        """Write the deletion log. A write error is ignored if the only updates are the last checked revision and the
+        current drop in the key count, because the next poll can recompute both from etcd.
         """
         if self.log == self._stored_log:
             return
@@ -144,8 +144,8 @@ class DeletionWatch:
     def _follow_fall(
         self, changes: Sequence[Change], now: datetime, max_key_loss: float
     ) -> tuple[Fall, list[Deletion]]:
-        """Update the tracked drop in the key count with `changes`, and return the updated drop. If the drop has just
-        exceeded the allowed key loss, also return a new entry for the deletion log.
+        """Apply `changes` to the current drop in the key count, and return the updated drop. If the drop has just
+        exceeded the threshold for a mass deletion, also return a new entry for the deletion log.
         """
         before = self.log.fall
         steps = list(continue_fall(before, changes, now.timestamp()))
@@ -208,8 +208,8 @@ class DeletionWatch:
                 yield deletion
                 continue
             contents = backed_up = in_backup.get(deletion.key) if table.folders else None
-            # Without a deletion timestamp, the recorded revision is not exact: the objects may already have been
-            # deleted by then.
+            # Without a deletion timestamp, the start of the deletion is uncertain, so the objects may already have been
+            # deleted at the recorded revision.
             is_exact = deletion.time is not None or contents is None
             if deletion.revision is not None and is_exact and number < _MOST_COUNTED:
                 with suppress(errors.RevisionCompacted):
@@ -295,17 +295,16 @@ def _followed(client: Client, deletion: Deletion, inventory: Inventory, changes:
         deletion = replace(deletion, contents=contents)
     has_backed_up = deletion.saved is not None and not deletion.saved.host and not deletion.saved.is_archived
     if deletion.is_back and (has_backed_up or deletion.is_held):
-        # Request another backup, because the newest one does not contain these objects and may have triggered the mass
-        # deletion warning.
+        # The objects have been restored, so request another backup. The newest backup does not contain them and may
+        # have triggered the mass deletion warning.
         return replace(deletion, restored=inventory.revision, needs_backup=True, is_compacted=False, attempts=0)
     return deletion
 
 
 def _is_by_restore(client: Client, key: str, item: Item) -> bool:
-    """Check whether an object was created by `kube restore`.
+    """Check whether an object was created by `kube restore`, based on its field managers.
 
-    The field managers of the object's first version are inspected, because later versions have the original field
-    managers again.
+    Only the object's first version shows this, because the original field managers are put back in later versions.
     """
     try:
         first = client.kv.range(key.encode(), revision=item.create_revision).items
@@ -335,11 +334,11 @@ def _read[Content](file: Path, decode: Callable[[bytes], Content]) -> Content | 
 
 
 def continue_fall(fall: Fall, changes: Iterable[Change], now: float) -> Iterable[tuple[int, Fall]]:
-    """Track a drop in the number of keys (a `Fall`), which may be the start of a mass deletion. Yield the revision and
-    the updated `Fall` for each change that creates or deletes a user key.
+    """Track a drop in the number of keys, which may be the start of a mass deletion. For each change that creates or
+    deletes a user key, yield its revision and the updated drop.
 
-    A change does not show which object owned a deleted key, so the drop is not conclusive and only triggers a backup.
-    `history.key_loss` then counts the keys in that backup.
+    The drop is only an estimate, because a change does not show which object owned a deleted key. It therefore only
+    triggers a backup, in which `history.key_loss` then counts the keys.
     """
     for change in changes:
         if change.version > 1 or not is_counted(change.key, 0):

@@ -144,12 +144,12 @@ class DeletionSummary:
 def list_deletions(
     deletions: Sequence[Deletion], source: str, cluster: str, *, with_undone: bool = False
 ) -> tuple[ListedDeletion, ...]:
-    """Return the deleted namespaces and CRDs that were backed up and are still missing, largest first. If `with_undone`
-    is true, also include those that have since been restored or recreated. If a name was deleted several times, only
-    the deletion with the most missing objects is listed.
+    """Return the deleted namespaces and CRDs that were backed up and are still missing, largest first. Set
+    `with_undone` to include those that exist again. If a name was deleted several times, only the deletion with the
+    most missing objects is listed.
 
-    `source` and `cluster` are used in the suggested restore commands. `source` is the location of the regular backups,
-    and `cluster` is empty if the commands do not need to specify a cluster.
+    Each item includes a suggested restore command. For these commands, `source` is the location of the regular backups,
+    and `cluster` is the cluster name, or empty if the command does not need it.
     """
     counts = Counter(deletion.key for deletion in deletions)
     gone = (one for one in reversed(deletions) if one.was_backed_up and (with_undone or not one.is_back))
@@ -230,8 +230,8 @@ def notice_text(listed: Sequence[ListedDeletion], host: str, now: datetime) -> s
 def _choice(accident: Sequence[Deletion], *, is_last: bool) -> Command:
     """Return the `kube restore` arguments that select the objects deleted in an incident.
 
-    `kube restore` finds the most recent incident and all of its objects automatically. For an earlier incident, the
-    backup must be specified explicitly.
+    `kube restore` can normally find the right backup and all of the objects automatically. If the name has been reused
+    or the data is in a plain file, the arguments also specify the restore point, if it is known.
     """
     deletion = accident[0]
     definitions = arguments(f"crd/{one.name}" for one in accident)

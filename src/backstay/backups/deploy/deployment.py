@@ -120,11 +120,11 @@ def service_namespace(endpoints: Iterable[str]) -> str:
 
 
 def above_shares(place: PurePosixPath, shares: Collection[str] = ()) -> PurePosixPath:
-    """Return the directory to mount into a sandbox so that it can access `place`.
+    """Return the directory to mount into a systemd sandbox or a pod so that it can access `place`.
 
-    systemd and the kubelet open each path that they mount, and do not start the process if that fails or hangs. A
-    network share is therefore accessed through the parent of its mount point. Any path below /mnt or /media is assumed
-    to be on a share.
+    If `place` is on a network share, the parent of the share's mount point is returned. systemd and the kubelet open
+    each path that they mount, so an unavailable share would otherwise prevent the process from starting. Any path below
+    /mnt or /media is assumed to be on a share.
     """
     for path in (*reversed(place.parents), place)[1:]:
         if str(path) in shares:
@@ -153,9 +153,9 @@ monitors etcd.
 def minutes_between_runs(interval: timedelta, rpo: timedelta) -> int:
     """Return how often the timer must check whether a backup is due, in minutes.
 
-    A backup is due `interval` after the previous one. The result is the longest period that still starts the backup no
-    more than `LATENESS` late. If the RPO is under four hours, the result is always one minute, because a slow backup
-    must then start much earlier.
+    A backup is due `interval` after the previous one, but cannot start until the timer next fires. The result is the
+    longest timer period that keeps this delay within `LATENESS`. If the RPO is under four hours, the period is always
+    one minute, because a slow backup must then start much earlier.
     """
     if rpo < _GENEROUS_RPO:
         return 1

@@ -19,7 +19,7 @@ lazy from backstay.host.discovery import systemd_syntax
 class UnitOptions(NamedTuple):
     """The values of the `deploy systemd` options.
 
-    An option that was not given is empty, except for `metrics_dir`, which is None. An empty `metrics_dir` disables
+    An option that was not given is normally empty. `metrics_dir` is None instead, because an empty value disables
     metrics.
     """
 
@@ -57,9 +57,11 @@ def installed_options(cluster: str, directory: Path) -> UnitOptions:
 def with_installed(
     wanted: UnitOptions, installed: UnitOptions, configured: HostSettings, reporter: Reporter
 ) -> UnitOptions:
-    """Combine the requested options (`wanted`) with the options of the installed units. If `--state-dir`,
-    `--metrics-dir` or `--identity` was not requested, it keeps its installed value, unless backstay.toml sets it.
-    Report which options are kept and which change.
+    """Combine the requested options (`wanted`) with the options of the installed units, and report which are kept and
+    which change.
+
+    `--state-dir`, `--metrics-dir` and `--identity` keep their installed values unless the command line or backstay.toml
+    overrides them.
     """
 
     def chosen(option: str, given: str | None, setting: Path | None, old: str | None) -> str | None:

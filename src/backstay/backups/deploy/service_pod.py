@@ -1,9 +1,8 @@
-"""Generate pods for an etcd behind a Service. They comply with the `restricted` Pod Security level and can run on any
-node.
+"""Generate the backup pods for an etcd behind a Service. They comply with the `restricted` Pod Security level and can
+run on any node, because they use PVCs and Secrets instead of host files.
 
-PVCs and Secrets replace the files on the node. The backstay image does not include etcd, and the etcd image has no tool
-for copying files. For drills, an idle sidecar therefore runs from the etcd image, and backstay executes the sidecar's
-binary.
+A restore test needs an etcd binary, which the backstay image does not include. The etcd image has no tool with which to
+copy its binary out. An idle sidecar therefore runs from the etcd image, and backstay executes the sidecar's binary.
 """
 
 from collections.abc import Iterator

@@ -35,16 +35,17 @@ UNIT_ENDINGS = (
 
 _HOUR_MINUTES = 60
 _RESTARTED = "Type=simple\nRestart=always\nRestartSec=3"
-"""The restart settings for a long-running service. The delay is needed because systemd stops restarting a service that
-starts more than five times in ten seconds, as it would with an invalid backstay.toml.
+"""The restart settings for a long-running service. systemd gives up on a service that starts more than five times in
+ten seconds. The delay keeps a service below that limit if it exits immediately, for example because backstay.toml is
+invalid.
 """
 _ROOT = PurePosixPath("/")
 _STATE_ROOT = PurePosixPath("/var/lib")
 """The directory under which systemd creates a service's `StateDirectory=`."""
 
 _TEMPORARY = (PurePosixPath("/tmp"), PurePosixPath("/var/tmp"))
-"""The temporary directories that the services share with the host. With `PrivateTmp=`, a run could not remove
-unencrypted data left behind by a killed command.
+"""The temporary directories that the services share with the host. A killed command can leave unencrypted data in them
+for a later run to remove. `PrivateTmp=` is not used because it would hide that data from the run.
 """
 
 _SERVICE = """\
@@ -212,8 +213,8 @@ def _service(
         # directory.
         before = f"ExecStartPre=+/bin/mkdir -p -m 0700 {quoted(str(deployment.state))}\n"
     others += _TEMPORARY
-    # systemd first tries to mount the repository disks. If a mount fails, the backup is still written to the other
-    # destinations.
+    # Ask systemd to mount the repository disks before the service starts. The mounts are optional, so the backup is
+    # still written to the other destinations if one of them fails.
     mounts = " ".join(dict.fromkeys(unit for place in deployment.directories for unit in _mount_units(place)))
     requires = f"Wants={mounts}\nAfter={mounts}\n" if mounts else ""
     return _SERVICE.format(

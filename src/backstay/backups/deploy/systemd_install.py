@@ -72,11 +72,11 @@ def _read(path: Path) -> str | None:
 
 
 def link_configuration(file: Path, link: Path, reporter: Reporter) -> None:
-    """Symlink the host's default configuration path to `file`, so that `doctor` and `recover` find the backups from any
-    directory.
+    """Create a symlink to `file` at the host's default configuration path, so that `doctor` and `recover` find the
+    backups from any directory.
 
-    An existing file or link is not replaced. Paths in the configuration are absolute, so they are not affected by the
-    link.
+    An existing file or link is not replaced. The configuration contains only absolute paths, so it works the same way
+    when read through the link.
     """
     if os.path.realpath(link) == os.path.realpath(file):
         return
@@ -98,10 +98,10 @@ def enabled_units(units: Mapping[str, str]) -> list[str]:
 
 
 def start(service: str, enabled: Sequence[str], systemd: Systemd, replaced: Sequence[str] = ()) -> FirstRun:
-    """Run `service` once, enable the units in `enabled`, and restart any of them that are listed in `replaced`.
+    """Run `service` once and then enable the given units. Enabled units whose files were replaced are also restarted.
 
-    Raise `HostRefused` if systemd rejects a command, or `FirstBackupFailed` if the backup fails. In the latter case the
-    units are still enabled, so the timer retries the backup.
+    Raise `HostRefused` if systemd rejects a command, or `FirstBackupFailed` if the backup fails. The units are enabled
+    even after a failed backup, so that the timer retries it.
     """
     systemd.reload()
     failure = None

@@ -3,12 +3,13 @@
 Files are ordered by the dates in their names. Undated files are ordered by revision, because `cp` resets modification
 times. An error is raised if the choice is ambiguous:
 
-* The directory contains snapshots of several clusters and no cluster was specified. However, if one cluster has most of
-  the dated files, including the two newest, and the other clusters' files are all dated, those files are ignored as
-  leftovers.
-* The dates do not determine the order, and neither do the revisions, because the revision history has diverged (for
-  example, after a restore).
+* The directory contains snapshots of several clusters and no cluster was specified.
+* The order is unknown, because the dates are inconclusive and the revision history has diverged (for example, after a
+  restore).
 * A newer file cannot be read and may be valid.
+
+Snapshots of other clusters do not cause an error if they are clearly leftovers. This means that they are all dated, and
+that the main cluster has most of the dated files, including the two newest.
 """
 
 import re
@@ -90,8 +91,10 @@ def read_wanted(text: str, now: datetime) -> Wanted:
 
 
 def choose(found: Survey, folder: str, wanted: Wanted = NEWEST, cluster_name: str = "") -> Choice:
-    """Select the newest valid file in `folder` that matches `wanted`. A stale file is skipped if an earlier one has a
-    higher revision. If a whole day is requested, regular backups are preferred to extra ones.
+    """Select the newest valid file in `folder` that matches the request (`wanted`).
+
+    A file whose metadata reports stale data is skipped if an earlier file has a higher revision. If the user requested
+    a day rather than an exact time, regular backups are preferred to extra (unscheduled) ones.
 
     Raise `PointNotFound` if there is no match, or `Usage` if the choice is ambiguous. If an unreadable file could be
     the best match, raise that file's error.

@@ -1,8 +1,11 @@
 """Group snapshot files by cluster and detect where a cluster's revision history has diverged.
 
-A snapshot does not contain a cluster ID, and a recreated cluster has the same members. Files are therefore compared by
-their data (`history.relation`), and by their members only if the data is inconclusive. To limit memory use, each file
-is compared with two files per cluster: the most recently added one and the one with the highest revision.
+A snapshot does not contain a cluster ID. Its member list is not a reliable substitute, because a recreated cluster has
+the same members. Files are therefore compared by their data (`history.relation`), and by their members only if the data
+is inconclusive.
+
+To limit memory use, each file is compared with only two files per cluster: the one added last and the one with the
+highest revision.
 """
 
 from collections import Counter
@@ -61,8 +64,8 @@ class ClusterSorter:
         self._groups: list[_Group] = []
 
     def add(self, path: Path, store: OpenedStore, records: RecordIndex | None = None) -> None:
-        """Add the snapshot file `path`, which is open as `store`. `records` is passed to `fingerprint_of`. Raise
-        `FormatError` if the file is malformed.
+        """Assign the snapshot file `path`, which is open as `store`, to a cluster. `records` is an optional index of
+        the file's records (see `fingerprint_of`). Raise `FormatError` if the file is malformed.
         """
         members = frozenset((member.name, member.peer_urls) for member in members_of(store))
         new = _State(path, fingerprint_of(store, records), members)
@@ -109,8 +112,8 @@ def foreign_files(clusters: Sequence[Cluster]) -> list[str]:
 def _is_same_cluster(one: _State, other: _State, relation: Relation) -> bool:
     if relation is Relation.UNRELATED:
         return False
-    # Any snapshot looks like a continuation of an empty one. A shared history therefore identifies the cluster only if
-    # both snapshots contain data.
+    # An empty snapshot is consistent with the revision history of any cluster. Matching histories therefore show that
+    # the cluster is the same only if both snapshots contain data.
     has_data = not one.fingerprint.is_empty and not other.fingerprint.is_empty
     if has_data and relation in (Relation.SAME, Relation.AHEAD, Relation.BEHIND):
         return True

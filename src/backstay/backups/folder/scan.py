@@ -64,8 +64,8 @@ class FileRole(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Candidate:
-    """A file or data directory that may be a backup. `changed` is the modification time as a Unix timestamp, and
-    `packed` is the compression or encryption format, or `DATA_DIRECTORY`.
+    """A file or data directory that may be a backup. `changed` is the modification time as a Unix timestamp. `packed`
+    is the file's compression or encryption format, or `DATA_DIRECTORY` for a data directory.
     """
 
     path: Path
@@ -75,8 +75,8 @@ class Candidate:
     packed: str = ""
     why: str = ""
     remote: BucketFile | None = None
-    """The file in the bucket, or None if this snapshot file is local. For a file in a bucket, `path` does not exist: it
-    is only a placeholder that resembles the download path.
+    """The file in the bucket, or None if the snapshot file is local. If this is set, `path` is only a placeholder and
+    does not exist on disk.
     """
 
 
@@ -129,11 +129,11 @@ def series_of(path: Path) -> str:
 
 
 def has_snapshots(folder: Path) -> bool:
-    """Check whether `folder` should be treated as a directory of snapshots. It must contain snapshot files, valid or
-    not, at any depth.
+    """Check whether `folder` should be treated as a directory of snapshots, which means that it or a subdirectory
+    contains a snapshot file. The file does not have to be valid.
 
-    Return False if `folder` is itself a repository or a data directory. If it contains a repository, at least two
-    snapshots are required.
+    A repository or data directory never qualifies. A directory that contains a repository qualifies only if it has at
+    least two snapshots.
     """
     with suppress(OSError, errors.BackstayError):
         if is_repository(folder) or is_data_directory(folder):
@@ -191,8 +191,8 @@ def _in_bucket(folder: BucketFolder) -> Iterator[Candidate]:
         file.address.removesuffix(DESCRIPTION) for file in folder.files if file.address.endswith(f"/{DESCRIPTION}")
     )
     for file in folder.files:
-        # The name starts with the last path component of the user's URL. Do not apply the ignore rules to that
-        # component, because the user asked for it.
+        # Apply the ignore rules to every path component except the first. The first one comes from the URL that the
+        # user specified, so it must not be ignored.
         if not file.address.startswith(repositories) and not any(map(_is_ignored, file.blob.name.split("/")[1:])):
             size, changed = file.blob.size, file.blob.modified.timestamp()
             beginning = partial(_glance_at, file, folder.scratch)
@@ -212,10 +212,10 @@ def _glance_at(file: BucketFile, scratch: Path) -> Glance:
 
 
 def _in_folder(folder: Path, trees: list[Path]) -> Iterator[Candidate]:
-    """Yield the backup candidates in `folder` and its subdirectories.
+    """Yield the possible backups in `folder` and its subdirectories.
 
-    `trees` lists the resolved directories being scanned. Symlinks that point into or above one of them are skipped to
-    avoid an infinite loop.
+    `trees` contains the real paths of the directories being scanned. To avoid an infinite loop, a symlink is skipped if
+    its target is inside one of these directories or contains one.
     """
     entries = sorted(folder.iterdir(), key=lambda child: (file_status.is_symlink(child), child.name))
     here = []

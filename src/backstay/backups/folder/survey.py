@@ -165,8 +165,8 @@ def survey(
 
 
 def with_hashes_compared(found: Survey) -> Survey:
-    """Check encrypted files that have no decryption key against their metadata files. Return a copy of `found` in which
-    files that do not match are marked as corrupt.
+    """Detect corruption in encrypted files for which no decryption key is available, by comparing each file with its
+    metadata file. Return a copy of the survey in which mismatched files are marked as corrupt.
     """
 
     def compared(file: SnapshotFile) -> SnapshotFile:

@@ -136,8 +136,11 @@ def dated_path(path: PurePath, changed: datetime, zone: tzinfo = UTC, *, order: 
 
 
 def dated_locally(path: PurePath, changed: datetime, *, order: DateOrder | None = None) -> DatedName | None:
-    """Return the time of a backup like `dated_path`, using this host's time zone as the default. Return None unless the
-    file's modification time (`changed`) is at or shortly after that time. Raise `UnclearDate` if the date is ambiguous.
+    """Parse the time of a backup from its path (see `dated_path`), assuming this host's time zone if the path does not
+    specify one.
+
+    Return the time only if the file's modification time (`changed`) confirms it by being at most 15 minutes later.
+    Otherwise, return None. Raise `UnclearDate` if the date is ambiguous.
     """
     dated_name = dated_path(path, changed, changed.astimezone().tzinfo or UTC, order=order)
     return dated_name if timedelta(0) <= changed - dated_name.time <= _LONGEST_SAVE else None

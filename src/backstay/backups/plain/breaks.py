@@ -54,8 +54,8 @@ class SavedState:
 
 
 class StoredFile(NamedTuple):
-    """The result of storing a backup. `broken` describes any evidence of data loss that must be reported. `failure` is
-    set if an error prevented checking for data loss or placing a retention hold.
+    """The result of storing a backup. `broken` is the evidence to report if etcd appears to have lost data. `failure`
+    is the error, if any, that prevented backstay from checking for data loss or placing a retention hold.
     """
 
     broken: Break | None
@@ -116,8 +116,8 @@ def _describe(destination: Destination, parcel: Parcel, saved: SavedState) -> La
 
 
 def _break_check(ledger: PlainLedger, new: LastBackup, saved: SavedState, disk: Disk) -> BreakCheck | None:
-    """Prepare the check for data loss since the previous backup. Returns None if there is no state directory or cluster
-    name, because this host then cannot keep a record of its backups.
+    """Prepare the check for data loss since the previous backup. The check relies on this host's record of its earlier
+    backups. Return None if no such record can be kept because the state directory or cluster name is not set.
     """
     if saved.state_directory is None or not new.cluster:
         return None
@@ -140,11 +140,11 @@ def _with_result(parcel: Parcel, found: Compared, held: Collection[str]) -> Parc
 
 
 def _compare_across_disks(ledger: PlainLedger, absent: LastBackups, max_key_loss: float, found: Compared) -> None:
-    """Check for data loss between backups on different disks that are rotated at the same mount point.
+    """Check for data loss when several backup disks are used in rotation at the same mount point.
 
-    A backup may expire only after a later backup has been compared with it. After a disk swap, however, the next backup
-    is written to another disk. The fingerprint of the old disk's last backup is therefore saved in `absent`, and is
-    compared when that disk is mounted again. If an error occurs, the backup is kept.
+    A backup may expire only after a later backup has been compared with it. After a disk swap, however, the last backup
+    is on a disk that is no longer mounted. A summary of its data (its fingerprint) is therefore saved in `absent`, and
+    the comparison is made when that disk is mounted again. If an error occurs, the backup is kept.
     """
     if not found.comparison.series:
         return

@@ -2,11 +2,14 @@
 
 Cleanup runs after the new backup has been stored and considers only backups of the same cluster. Before a backup is
 deleted, the newer backups that supersede it are read and verified. If one of them is invalid, the decision is made
-again without it. A backup is deleted before its metadata file so that no backup is left without metadata. Backups
-without a metadata file are kept unless the user includes them, and files with other names are never deleted.
+again without it.
 
-The comparison that allows a backup to expire is stored in the metadata of a later backup (see `history.proof`). If that
-later backup is deleted first, a `NAME.released` file is written instead.
+A backup is deleted before its metadata file so that no backup is left without metadata. Backups without a metadata file
+are kept unless the user includes them, and unrelated files are never deleted.
+
+A backup may expire only after a later backup has been compared with it to check for data loss (see `history.proof`).
+The result is stored in the later backup's metadata. If the later backup is deleted first, a `NAME.released` file
+preserves the result.
 """
 
 import contextlib
@@ -58,13 +61,13 @@ def clean(
     arrived: str = "",
     confirmed: Collection[str] = (),
 ) -> Cleanup:
-    """Delete the backups of `cluster` that have expired under `retention` at the time `now`.
+    """Delete the backups of `cluster` that have expired under the retention policy.
 
-    `arrived` is the name of the backup that was just stored. If the storage's timestamp for that backup is much earlier
-    than `now`, expiry is calculated from that timestamp instead. `confirmed` identifies the backup deletions that an
-    operator has requested on this host (see `confirmed_marks`).
+    `arrived` is the name of the backup that was just stored. If its timestamp in the storage is much earlier than
+    `now`, this host's clock may be wrong, so that timestamp is used as the current time. `confirmed` identifies the
+    deletions that an operator has requested on this host (see `confirmed_marks`).
 
-    Storage errors are raised only before deletion starts.
+    Once deletion has started, a storage error is returned in the result instead of being raised.
     """
     if arrived:
         now = _earlier(now, destination.store.stat(arrived).modified)
@@ -96,8 +99,10 @@ def clean(
 
 
 def _extras_of_deletions(destination: Destination, backups: Iterable[Held]) -> Iterator[str]:
-    """Yield the names of the extra (unscheduled) backups that contain the data from just before a deletion. These are
-    the extra backups that directly follow a backup that was put on hold because keys were deleted.
+    """Yield the names of the extra (unscheduled) backups that preserve the data from just before keys were deleted.
+
+    Such a deletion puts the preceding backup on hold, so these are the extra backups that directly follow a backup with
+    that kind of hold.
     """
     held = ""
     for file in sorted((backup.file for backup in backups), key=lambda file: file.saved):
@@ -108,8 +113,8 @@ def _extras_of_deletions(destination: Destination, backups: Iterable[Held]) -> I
 
 
 def _with_marks(backups: Iterable[Held], notes: Notes, cluster: Origin, confirmed: Collection[str]) -> dict[str, Held]:
-    """Return `backups` keyed by name. Backups of `cluster` that a user marked for deletion on this host include the
-    time of the mark.
+    """Return the backups keyed by name, adding the time at which each was marked for deletion. A mark counts only if
+    the backup belongs to `cluster` and a user requested the deletion on this host.
     """
     marks = {name: mark.time for name, mark in notes.marks().items() if mark.confirmation in confirmed}
     found = {}
@@ -128,14 +133,13 @@ def _delete_record(destination: Destination, backup: str, companions: Collection
 def _keep_proofs(
     destination: Destination, backups: dict[str, Held], released: Collection[str], keep: Collection[str]
 ) -> frozenset[str]:
-    """Write a release marker for each backup in `keep` that needs one, and return the names of those backups. A release
-    marker is a file that allows a backup to expire.
+    """Write a `NAME.released` file for each retained backup that could otherwise no longer expire after this cleanup.
+    Return the names of those backups.
 
-    Normally, a backup may expire only after a later backup has been compared with it. If that later backup is about to
-    be deleted, the result of the comparison would be lost, so the marker preserves it.
+    Normally, a backup may expire only after a later backup has been compared with it to check for data loss. The result
+    is stored in the later backup's metadata and would be deleted with it, so the file preserves the result.
 
-    Backups on hold get a marker too. Without one, only the later backup's metadata would show that the backup may
-    expire once its hold is removed.
+    Backups on hold get the file too, so that they can expire once the hold is removed.
     """
     unheld = {name: replace(held, file=replace(held.file, is_held=False)) for name, held in backups.items()}
     names = uncompared_files([unheld[name] for name in keep], released) - uncompared_files(unheld.values(), released)

@@ -102,8 +102,10 @@ def examine(destination: Destination, cluster: Origin = ANY) -> Holdings:
 
 
 def stored_backups(backups: Iterable[Held]) -> list[StoredBackup]:
-    """Convert the plain backups that backstay created to `StoredBackup` objects, from which `history.proof` decides
-    which may expire. Plain backups are not signed, and all backups of a cluster form a single chain (lineage).
+    """Convert the plain backups that backstay created to `StoredBackup` objects, which `history.proof` uses to decide
+    which backups may expire.
+
+    Plain backups are not signed, so the signer is empty. All backups of a cluster are treated as one chain.
     """
     return [
         StoredBackup(file.name, _lineage_of(backup), "", file.saved, backup.recorded.comparison)
@@ -118,9 +120,10 @@ def _lineage_of(backup: Held) -> str:
 
 
 def releases_of(backups: Collection[Held], released: Collection[str]) -> Releases:
-    """Return the history breaks (detected data losses) and backups that no longer need to be protected from deletion.
+    """Return the backups that no longer need to be protected because of a possible data loss: those whose hold was
+    removed, and those that were explicitly allowed to expire (`released`).
 
-    A backup's metadata lists holds, and each hold is written before that metadata. If a listed hold does not exist, an
+    A hold file is always written before the backup metadata that lists it. If a listed hold no longer exists, an
     operator or a recovery must therefore have removed it.
     """
     ever_held = {name for backup in backups for name in backup.recorded.held}
@@ -179,15 +182,17 @@ def origin_at(destination: Destination, backup: str) -> Origin:
 
 
 def counts_for_schedule(destination: Destination, backup: str) -> bool:
-    """Check whether `backup` counts as a scheduled backup. It does not count if it is an extra backup or its data may
-    be older than its timestamp suggests. Storage errors are propagated.
+    """Check whether `backup` satisfies the backup schedule. Extra (unscheduled) backups do not, and neither do backups
+    whose data may be stale. Storage errors are propagated.
     """
     record = _fetched(destination, record_name(backup))
     return not (assessment_of(record).is_stale or is_extra(record))
 
 
 def assessment_beside(file: Path) -> Assessment:
-    """Return the assessment from the metadata of a local plain backup, or `NOT_ASSESSED` if the metadata file cannot be read."""
+    """Return whether a local plain backup is up to date, decryptable and complete, as recorded in its metadata file.
+    Return `NOT_ASSESSED` if that file cannot be read.
+    """
     try:
         return assessment_of(read_small(Path(record_name(str(file)))))
     except OSError:

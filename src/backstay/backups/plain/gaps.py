@@ -1,5 +1,5 @@
-"""Find plain-file backups that were never compared with a later backup, so that data lost after them could have gone
-unnoticed. The rules are in `history.chain`.
+"""Find plain backups after which a data loss could have gone unnoticed, because no later backup was compared with them.
+The rules are in `history.chain`.
 """
 
 from collections.abc import Sequence
@@ -23,19 +23,19 @@ from backstay.policy.plain_retention import Whose
 
 
 def files_before_gaps(holdings: Holdings, cluster: Origin, remembered: Sequence[LastBackup] = ()) -> list[str]:
-    """Return the names of the plain-file backups of `cluster` that were never compared with later backups to check for
-    data loss.
+    """Return the names of the plain backups of `cluster` that were never compared with a later backup to check for data
+    loss.
 
-    Backups that have a retention hold are omitted, as are the backups recorded in this host's local state
-    (`remembered`). `points_before_gaps` does the same for repositories.
+    Backups on hold are omitted, and so are the backups that this host still tracks in its local state (`remembered`).
+    The equivalent function for repositories is `points_before_gaps`.
     """
     own = {one.file.name: one for one in holdings.backups if by_name(cluster).whose(one.origin) is not Whose.ANOTHER}
     held = {name for name, backup in own.items() if backup.file.is_held}
     waiting = uncompared_files(holdings.backups, holdings.released) - held - {backup.name for backup in remembered}
 
     def is_successor(later: StoredBackup, last: StoredBackup) -> bool:
-        """Check whether the backup `later` counts as the successor of the backup `last`. Plain backups have no
-        signature that identifies the host that took them, so the etcd member from which they were read is used instead.
+        """Check whether the backup `later` should be treated as following on from the backup `last`. Plain backups are
+        not signed, so the host that took a backup is inferred from the etcd member that supplied the snapshot.
         """
         new = own[later.id].origin
         old = own[last.id].origin
@@ -55,8 +55,9 @@ def files_before_gaps(holdings: Holdings, cluster: Origin, remembered: Sequence[
 def gap_findings(
     holdings: Holdings, name: str, cluster: Origin, remembered: Sequence[LastBackup], max_key_loss: float
 ) -> tuple[Finding, ...]:
-    """Return a finding for each backup that no later backup was compared with, if there are signs of data loss after
-    it. Return another finding if the host does not keep its state from one backup to the next.
+    """Return findings about gaps in the checks for data loss. A backup is reported if no later backup was compared with
+    it and there are signs that data was lost after it. The host is reported if it loses its local state between
+    backups.
 
     `name` is the display name of the destination.
     """

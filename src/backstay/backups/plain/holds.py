@@ -58,16 +58,17 @@ def put_break_hold(destination: Destination, backup: str, broken: Break) -> None
 
 
 def is_held_on_suspicion(destination: Destination, backup: str) -> bool:
-    """Check whether the hold on `backup` is based only on a drop in the key count, or most of the lost keys have since
-    been restored. Storage errors are propagated.
+    """Check whether the data loss that put `backup` on hold is only suspected or largely repaired. It is only suspected
+    if the sole evidence is a drop in the key count, and largely repaired if most of the lost keys have been restored.
+    Storage errors are propagated.
     """
     hold = read_hold(destination, backup)
     return hold.is_suspicion or hold.has_most_keys_back
 
 
 def by_name(cluster: Origin) -> Origin:
-    """Return an `Origin` that matches by cluster name if there is one. A wiped or restored etcd may have a new cluster
-    ID, but its name in backstay.toml does not change.
+    """Return a cluster identity that matches backups by cluster name alone, or `cluster` unchanged if it has no name. A
+    wiped or restored etcd may have a new cluster ID, but its name in backstay.toml does not change.
     """
     return Origin(name=cluster.name) if cluster.name else cluster
 
@@ -119,8 +120,8 @@ def held_file_findings(
 
 
 def _holds_by_break(destination: Destination, cluster: Origin) -> list[dict[str, HoldFile]]:
-    """Group the retention holds by the data loss (history break) that caused them. Holds for the same loss have exactly
-    the same reason text, including the numbers in it, and their warnings are resolved together.
+    """Group the retention holds by the data loss that caused them, so that their warnings can be resolved together.
+    Holds for the same loss are recognised by their identical reason text.
     """
     own = holds_of(destination, cluster)
     breaks = groupby(own, key=lambda name: (own[name].reason, own[name].has_most_keys_back))

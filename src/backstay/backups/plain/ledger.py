@@ -1,8 +1,8 @@
-"""Tracks backups and their retention holds for plain snapshot files, using the metadata files and the `NAME.hold` and
-`NAME.released` files. This implements `Ledger`, whose methods are documented in `history.ledger`.
+"""Tracks plain backups and their retention holds, using the metadata files and the `NAME.hold` and `NAME.released`
+files. The methods implement `Ledger` and are documented in `history.ledger`.
 
-A hold file is written before the metadata that refers to it. If the metadata refers to a missing hold file, the file
-must therefore have been removed.
+A hold file is always written before the metadata that lists it. If a listed hold file does not exist, it must therefore
+have been removed.
 """
 
 from collections.abc import Iterator, Sequence
@@ -67,10 +67,10 @@ class PlainLedger:
         return stored_backups(examine(self.destination, self.cluster).backups)
 
     def own_backups_since(self, known: Sequence[LastBackup]) -> Iterator[StoredBackup]:
-        """Yield this host's backups, newest first.
+        """Yield this host's backups, newest first, going back to the oldest backup in `known`.
 
-        A backup belongs to this host if its metadata contains this host's series ID. Backups with an empty series ID
-        are included too. Backups older than the oldest one in `known` are not read.
+        A host's backups are recognised by the series ID in their metadata, which is shared by all backups taken with
+        the same state directory. Backups with an empty series ID are included too.
         """
         first = min(backup.name for backup in known)
         for blob in reversed(self.destination.store.list(PREFIX)):
@@ -114,9 +114,9 @@ class PlainLedger:
     def is_new_host(self, found: Compared, name: str) -> bool:
         """Check whether the backup `name` was taken by a different host.
 
-        Plain snapshot files are not signed, so the answer is inferred from this host's record of the backups that it
-        took before the recovery. The backup is treated as this host's own if it is in that record, or if it was taken
-        from an etcd member that one of the recorded backups lists.
+        Plain backups are not signed, so the answer is inferred from this host's local record of the backups that it
+        took before the cluster was recovered. A backup is attributed to this host if it appears in that record, or if
+        it came from an etcd member that the record lists.
         """
         state = found.new.state
         recovery = deciding_recovery(state, self.id_of(name))
@@ -128,10 +128,10 @@ class PlainLedger:
         return False
 
     def released_by(self, recoveries: Sequence[RecoveryRecord], found: Compared) -> list[str]:
-        """Return the backups whose retention hold was lifted by one of `recoveries`.
+        """Return the backups whose retention hold was lifted by one of the given cluster recoveries.
 
-        A hold is lifted by deleting its file, which leaves no trace of who deleted it. This method therefore uses the
-        host's own record of the backups that preceded each data loss (history break).
+        A hold is lifted by deleting its file, so the destination does not show who lifted it. The answer is instead
+        derived from this host's local record of the backups that preceded each data loss.
         """
         existing = (backup for backup in found.memory.remembered[:-1] if backup.name in self._records)
         return [backup.name for backup in existing if any(recovery.covers(backup.id) for recovery in recoveries)]
@@ -139,11 +139,11 @@ class PlainLedger:
     # --- holds and releases ---
 
     def known_breaks(self) -> KnownBreaks:
-        """Return the history breaks (evidence that etcd lost data) that have already been recorded.
+        """Return the data losses (history breaks) that have already been recorded.
 
-        A break is recorded in two steps: retention holds are created, and then a backup's metadata file lists them.
-        Holds that no metadata file lists are ignored here. If a backup is killed between the two steps, the next backup
-        therefore detects the break again and lists the holds.
+        A loss is recorded in two steps: retention holds are created, and then the new backup's metadata file lists
+        them. Only listed holds count here. If the process is killed between the two steps, the next backup therefore
+        detects the loss again and completes the record.
         """
         holdings = examine(self.destination, by_name(self.cluster))
         named = {name for backup in holdings.backups for name in backup.recorded.held}

@@ -5,7 +5,8 @@ docs/formats/history.md).
     NAME.hold-5d1c9f3a77e2b014.json     contains time, reason and until
     NAME.delete.txt                     contains a line that is unique to each mark
 
-Older releases ignore these suffixes. They report `NAME.hold` as data loss, so that name is reserved for history breaks.
+Older backstay releases ignore these files. A user's hold is not named `NAME.hold`, because that name is reserved for
+holds after a data loss and older releases would report it as one.
 """
 
 import json
@@ -28,8 +29,8 @@ _MARK = re.compile(r"(?P<backup>.+)\.(?P<word>delete)\.txt")
 
 
 class Mark(NamedTuple):
-    """A note that marks a backup for deletion. `time` is when the note was written, and `confirmation` is the token
-    that a host uses to confirm the deletion.
+    """A file that marks a backup for deletion. `time` is when the file was written. `confirmation` is the token that a
+    host stores locally to record that an operator requested this deletion.
     """
 
     time: datetime

@@ -78,12 +78,12 @@ def rotate(
     clock: Clock,
     progress: Progress,
 ) -> Rotation:
-    """Take one backup and store it at each destination. If the caller could not open a destination, it passes an
-    `Arrival` with the error instead.
+    """Take one backup and store it at each destination. For a destination that could not be opened, the caller passes a
+    failed result (an `Arrival`) in its place.
 
-    Failures at individual destinations are returned in the report, but the first failure is raised if none of the
-    destinations can be listed. Errors while saving or encrypting the snapshot are raised before anything is uploaded.
-    Raise `SnapshotInvalid` if the snapshot is smaller than `min_size`.
+    A failure at one destination is normally returned in the report. If none of the destinations can be listed, the
+    first failure is raised instead. Errors while saving or encrypting the snapshot are raised before anything is
+    uploaded. Raise `SnapshotInvalid` if the snapshot is smaller than `min_size`.
     """
     places = [_list(place) if isinstance(place, Destination) else place for place in destinations]
     failures = [place.failure for place in places if isinstance(place, Arrival) and place.failure is not None]

@@ -66,10 +66,10 @@ def _replace(store: BlobStore, name: str, content: Content, sha256: str | None) 
 def write_off_files(
     repository: Repository, plan: RepairPlan, key: SigningKey, *, cluster: str, now: datetime, entropy: Entropy
 ) -> None:
-    """Record that the lost files have been acknowledged as unrecoverable (written off), so that the chains of backup
-    manifests are valid again.
+    """Record the unrecoverable files as permanently lost, so that missing manifests no longer invalidate the chain of
+    backups that they belonged to.
 
-    A chain's cluster name is normally read from its manifests. If all of them are lost, `cluster` is used instead.
+    The cluster name is normally read from the chain's remaining manifests. If none remain, `cluster` is used instead.
     """
     for name in plan.lost_holds:
         reason = f"replaces the damaged {name}, whose backups are unknown"
@@ -79,16 +79,18 @@ def write_off_files(
     for gap in sorted(plan.losses.manifests, reverse=True):
         if head_number(repository, gap.lineage) <= gap.last:
             _close_gap(repository, gap, key, cluster=clusters.get(gap.lineage, cluster), now=now)
-    # Report the lost data files as corrupt so that no host bases a new backup on them, including hosts that have never
-    # read them.
+    # Record each lost data file as corrupt. This stops all hosts from basing a new backup on the file, even hosts that
+    # have never read it.
     for name in filter(object_names.is_run, plan.losses.files):
         repository.damage_reports.add(name)
     put_write_off(repository, plan.losses, key, now=now, entropy=entropy)
 
 
 def _close_gap(repository: Repository, gap: ManifestRange, key: SigningKey, *, cluster: str, now: datetime) -> None:
-    """Prevent a new backup from reusing the ID of a lost one. If the last manifests of a chain are lost, their sequence
-    numbers would be used again, so an empty commit is written after them.
+    """Prevent a new backup from reusing the ID of a lost one.
+
+    A backup's ID contains the sequence number of its manifest. If the newest manifests are lost, their numbers would be
+    assigned again. This function therefore writes an empty manifest with the next higher number.
     """
     manifest = Manifest(
         lineage=gap.lineage,
@@ -120,8 +122,8 @@ def write_off_backups(repository: Repository, plan: RepairPlan, key: SigningKey,
             if not own:
                 continue
             _log.info("%s of %s", kind.__name__, ", ".join(point.id for point in own))
-            # Store the current retention period in this commit too. The next retention plan reads the period from the
-            # last commit of each kind, to detect whether the policy was shortened.
+            # Copy the previously recorded retention period into this commit. The next retention plan compares its
+            # policy with the period in the latest commit of this kind, to detect whether retention was shortened.
             promised = promised_before(plan.catalogue, own[0].cluster)
             window = int((promised.window if kind is Expiry else promised.history).total_seconds())
             change = kind(points=tuple(sorted(point.sequence for point in own)), plan="", reason=_REASON, window=window)

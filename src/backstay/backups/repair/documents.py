@@ -1,6 +1,7 @@
-"""Find replacements for a repository's lost signed documents, and identify the manifests that cannot be replaced.
+"""Find replacements for a repository's lost signed metadata files (documents), and identify the backup manifests that
+cannot be replaced.
 
-A document with a valid signature is never replaced, because that could overwrite a correct document with a wrong one.
+A file with a valid signature is never replaced, because that could overwrite a correct file with a wrong one.
 """
 
 import re
@@ -53,11 +54,11 @@ def repository_id(store: BlobStore) -> str | None:
 
 
 def overlay_documents(view: OverlayStore, copies: Sequence[BlobStore], prefixes: Sequence[str], own_id: str) -> None:
-    """Make `view` read its missing or corrupt documents from the stores in `copies` that have them intact. Only
-    documents under `prefixes` are considered.
+    """Find intact copies of missing or corrupt signed metadata files, and make `view` read those copies instead. The
+    stores in `copies` are searched for files under `prefixes`.
 
-    A document is used only if it belongs to the repository with the ID `own_id`, because old object versions in a
-    bucket may belong to an earlier repository.
+    A copy is used only if it has this repository's ID (`own_id`), because old object versions in a bucket may belong to
+    an earlier repository.
     """
     for copy in copies:
         for blob in (blob for prefix in prefixes for blob in copy.list(prefix)):
@@ -89,8 +90,10 @@ def _belongs_to(store: BlobStore, name: str, own_id: str) -> bool:
 def overlay_manifests(
     repository: Repository, view: OverlayStore, copies: Sequence[BlobStore], seen: SeenManifests
 ) -> None:
-    """Find lost manifests in the other repositories (`copies`) and make them available through `view`. If the next
-    manifest or this host has recorded a lost manifest's hash, the replacement must have that hash.
+    """Find lost backup manifests in the other repositories (`copies`) and make `view` read them from there.
+
+    A lost manifest's hash may still be known from the following manifest or from this host's local state. In that case,
+    the replacement must have the same hash.
     """
     for gap in lost_manifests(repository, seen):
         prefix = f"{object_names.MANIFESTS}{gap.lineage}/"
@@ -115,8 +118,8 @@ def lost_manifests(repository: Repository, seen: SeenManifests) -> tuple[Manifes
     """Return the ranges of backup manifests that are missing, corrupt or replaced. Manifests that have already been
     recorded as permanently lost are omitted.
 
-    Raise `RepositoryNewer` if the repository format is too new, or `RepositoryRolledBack` if a trust document is
-    missing.
+    Raise `RepositoryNewer` if the repository format is too new, or `RepositoryRolledBack` if a version of the
+    repository's list of trusted keys is missing.
     """
     accepted = written_off(repository)
     listed = listed_manifests(repository)

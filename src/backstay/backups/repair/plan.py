@@ -1,15 +1,16 @@
 """Read every file in a repository and plan a repair, without modifying anything.
 
-If no intact copy of a corrupt file exists, the action depends on the type of file:
+A corrupt file is replaced with an intact copy if there is one, including an old object version in a bucket. Otherwise,
+the action depends on the type of file:
 
-* Base, state, merged or entries data file: its backups are written off.
-* History data file: its backups lose their revision history and keep only their own revision.
-* Control-plane files, archive batch or manifest: the file is written off and the other backups are kept.
-* Key slot: it is re-encrypted if a supplied private key opens another slot for the same key.
-* Retention hold: all backups get a new hold, because the backups that it protected are unknown.
+* Essential data file (base, state, merged or entries): the backups that need it are declared lost.
+* Revision history file: the affected backups are kept, but can be restored only at their own revision.
+* Control-plane files, archive batch or manifest: the file is declared lost and the other backups are kept.
+* Key slot (a data key encrypted to one recipient): the slot is recreated if a supplied private key can decrypt another
+  slot for the same data key.
+* Retention hold: all backups get a new hold, because it is unknown which backups the old one protected.
 
-Old object versions in a bucket are also searched for intact copies. A backup written off by an earlier repair is
-reinstated if its files are recovered.
+A backup that an earlier repair declared lost is reinstated if its files are recovered.
 
 Only missing files and incorrect contents count as corruption. A storage error aborts the repair, and a backup is left
 unchanged if the required private key is missing.
@@ -61,11 +62,13 @@ class RepairPlan:
     """Maps the name of each corrupt file to the storage that has an intact copy."""
     new_slots: Mapping[str, bytes] = field(repr=False)
     quarantine: tuple[str, ...]
-    """The corrupt data files to move aside because readers would otherwise prefer them to intact files with the same contents."""
+    """The corrupt data files to move to quarantine. Their data also exists in intact files, but a restore would read
+    the corrupt files as long as they remain in place.
+    """
     write_off: tuple[Manifest, ...]
     drop_history: tuple[Manifest, ...]
     faded_extras: tuple[Manifest, ...]
-    """The extra (unscheduled) backups among those that will lose their revision history (`drop_history`). These backups
+    """The extra (unscheduled) backups that will lose their revision history, a subset of `drop_history`. These backups
     were taken to preserve that history, so they should be copied from another repository if possible.
     """
     bring_back: tuple[Manifest, ...]
@@ -173,8 +176,8 @@ def _possible_runs(point: Manifest) -> Iterator[RunReference]:
 
 
 class _Files:
-    """Verifies the hashes of the data files and key slots in `view`, checking each file once. If a corrupt file is
-    intact in one of `copies`, the view is redirected to that copy.
+    """Verifies the hashes of a repository's data files and encrypted keys (key slots), checking each file once. If a
+    file is corrupt and one of the stores in `copies` has an intact version, `view` reads that version from then on.
     """
 
     def __init__(self, view: OverlayStore, copies: Sequence[BlobStore], progress: Progress) -> None:
@@ -281,8 +284,8 @@ def _plan_keys(
 
 
 def _can_decrypt(repository: Repository, run: RunReference) -> bool:
-    """Check whether the key from a slot decrypts the data file `run`. This test is needed because anyone can encrypt a
-    wrong key to a recipient.
+    """Check whether the stored data key really decrypts the data file `run`. Anyone who knows a recipient's public key
+    can store an encrypted data key, so the key could be wrong.
     """
     try:
         RunReader(repository.store, run.name, run.size, run.kind, repository=repository.id, keys=repository.key_of)
@@ -304,7 +307,8 @@ def _archive_losses(repository: Repository, catalogue: Catalogue, files: _Files)
         lost |= damaged
         if damaged or len({batches[name] for name in intact}) < max(chains[point].values()):
             gaps.add(point)
-    # If a private key is available, the batch contents can reveal problems that the file names do not.
+    # If a private key is available, also read the archive batches, because some gaps in the archive cannot be detected
+    # from the file names alone.
     timeline = Timeline(repository, catalogue.points)
     gaps.update(window.point.id for window in timeline.windows if window.problem and window.problem in timeline.damage)
     return Losses(files=frozenset(lost), archives=frozenset(gaps))

@@ -1,8 +1,10 @@
 """Open a repository whose oldest files have been deleted, for example by a bucket lifecycle rule.
 
-The root key in the recovery kit is used in place of `backstay.json`. All checks that are still possible are performed,
-and `Repository.unchecked` lists the rest. If the *newest* manifest or trust document is found to be missing while older
-ones remain, that is still an error, because it is indistinguishable from a rollback.
+The root key is taken from the recovery kit instead of `backstay.json`. The repository is verified as far as possible,
+and `Repository.unchecked` lists the checks that had to be skipped.
+
+It is still an error if the *newest* backup manifest or list of trusted keys is found to be missing while older ones
+remain. That case cannot be distinguished from a rollback of the repository.
 """
 
 from collections.abc import Sequence
@@ -72,8 +74,8 @@ def _description(
     store: BlobStore, repository_id: str, roots: tuple[str, ...], trust: Trust, *, is_sealed: bool
 ) -> Description:
     if signed_document(store, object_names.DESCRIPTION) is None:
-        # Treat the repository as encrypted if the user supplied a private key. If it were treated as unencrypted, an
-        # attacker could forge backups without even knowing a public key that they are encrypted to.
+        # Assume that the repository is encrypted if the user supplied a private key. Otherwise, unencrypted backups
+        # would be accepted, and an attacker could forge them without even knowing a recipient's public key.
         return Description(
             repository=repository_id,
             created=trust.time,
@@ -94,8 +96,10 @@ def _description(
 
 
 def _newest_trust(store: BlobStore, repository_id: str, roots: tuple[str, ...]) -> Trust | None:
-    """Return the latest trust document. Each trust document is self-contained, so earlier ones are not needed. Return
-    None if there is no trust document, or if the latest is the repository's first one and is corrupt.
+    """Return the latest version of the repository's list of trusted keys (its trust document). Each version is
+    self-contained, so earlier ones are not needed.
+
+    Return None if no version exists, or if only the first version exists and it is corrupt.
     """
     number = max((object_names.trust_number(blob.name) or 0 for blob in store.list(object_names.TRUST)), default=0)
     if not number:

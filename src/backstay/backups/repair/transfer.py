@@ -1,11 +1,11 @@
 """Recover lost backups from another repository of the same cluster.
 
-The files cannot be copied, because the repositories in backstay.toml use different keys and so have no files in common.
-However, `run` stores the same snapshot with the same timestamp in every repository. The snapshot can therefore be
+The files cannot be copied directly, because each repository in backstay.toml is encrypted with different keys. However,
+`backstay run` stores the same snapshot with the same timestamp in every repository. The snapshot can therefore be
 restored from another repository and stored again.
 
-The replacement backup starts a new lineage (chain of backups) and refers to the lost backup. It inherits the lost
-backup's position in the history, its retention holds and whether it may expire.
+The replacement starts a new chain of backups (lineage) and records which backup it replaces. It takes over that
+backup's position in the backup history, its retention holds and its eligibility for expiry.
 """
 
 from collections.abc import Iterator, Sequence
@@ -56,9 +56,11 @@ def find_transfers(
 ) -> list[Transfer]:
     """Return the backups in the repository `source` that can replace lost backups.
 
-    A backup is lost if this repair (`plan`) or an earlier one declared it unrecoverable, or if its manifest is in one
-    of the missing ranges (`gaps`). An extra (unscheduled) backup that loses only its revision history is also replaced,
-    if `source` still has that history.
+    A backup needs a replacement in these cases:
+
+    * This repair or an earlier one declared it unrecoverable.
+    * Its manifest is in one of the missing ranges (`gaps`).
+    * It is an extra (unscheduled) backup that loses its revision history, and `source` still has that history.
     """
     catalogue = plan.catalogue
     lost_ids = {point.id for point in plan.write_off}
@@ -86,8 +88,8 @@ def _fits(point: Manifest, gap: ManifestRange, plan: RepairPlan) -> bool:
     """
     around = next((lineage.manifests for lineage in plan.catalogue.lineages if lineage.id == gap.lineage), ())
     if not around:
-        # The chain of backups no longer has any manifests. If an earlier repair recorded the gap, the chain has since
-        # expired, so accept only gaps that this repair found.
+        # This chain of backups has no manifests left to compare with. Accept the gap only if the current repair found
+        # it. A gap from an earlier repair means that the rest of the chain has expired since then.
         return gap in plan.losses.manifests
     before = [own.time for own in around if own.sequence < gap.first and own.kind == BACKUP]
     after = [own.time for own in around if own.sequence > gap.last]
@@ -123,8 +125,8 @@ def transfer_backups(
 
 
 def _lost_id(repository: Repository, transfer: Transfer) -> str:
-    """Return the ID of the lost backup that `transfer` replaces. If several manifests were lost and the backup could
-    have been any of them, the ID has sequence number 0.
+    """Return the ID of the lost backup that `transfer` replaces. If its exact position among several lost manifests is
+    unknown, the sequence number in the ID is 0.
     """
     catalogue = read_catalogue(repository)
     for point in (*catalogue.expired, *catalogue.points):

@@ -43,11 +43,12 @@ def drill_point(
     served: dict[Hashable, DrillReport] | None = None,
     on_restored: Callable[[RestoredPoint], None] = lambda _: None,
 ) -> DrillReport:
-    """Restore the backup and test it with an etcd cluster of `members` members. Errors from the restore and from
-    starting etcd are propagated.
+    """Restore the backup and test it with a real etcd cluster of the requested size (`members`). Errors from the
+    restore and from starting etcd are propagated.
 
-    `served` caches the successful drills of the current run. A backup with the same contents as a cached one would
-    restore to an identical file, so its records are read and verified but the database is not rebuilt or started again.
+    `served` caches the successful tests of the current run. If a backup with the same contents has already passed, this
+    backup would restore to an identical file. Its records are then only read and verified, without rebuilding the
+    database or starting etcd.
     """
     # A backup whose revision history was dropped no longer matches its recorded file hashes.
     if served is None or point.manifest.is_state_only:
@@ -98,8 +99,8 @@ def _content_of(point: PointReader) -> Hashable:
 def _for_other_copy(report: DrillReport, read_seconds: float) -> DrillReport:
     """Reuse the report of a restore test for an identical backup in another repository.
 
-    The reported duration is used as the restore time. It therefore includes the steps that were not repeated, plus the
-    extra reading time if this repository is slower.
+    The duration in the report serves as the expected restore time, so the original duration is kept even though most
+    steps were skipped. If this repository is slower to read, the difference is added.
     """
     restore_seconds = next(phase.seconds for phase in report.phases if phase.name == "restore")
     slower_by = max(0.0, read_seconds - restore_seconds)

@@ -1,7 +1,7 @@
 """Find key deletions in a range of etcd's revision history and group them into incidents for `restore-keys`.
 
-etcd does not record when a revision was written. The time of a deletion can only be bounded by two timestamped
-revisions, which come from the change archive and the backups.
+etcd does not record when a revision was written, but the change archive and the backups provide timestamps for some
+revisions. A deletion is therefore only known to have happened between the two nearest timestamps.
 """
 
 from bisect import bisect_left
@@ -60,11 +60,11 @@ def replay(source: Source, selections: Sequence[Selection], first: Revision, tra
 
 
 def continues(newer: Replay, newer_items: Iterable[KeyValue], older: Replay) -> bool:
-    """Check whether `newer` could be a continuation of the etcd revision history in `older`. Only the selected keys are
+    """Check whether the etcd revision history `newer` could be a continuation of `older`. Only the selected keys are
     compared.
 
-    `newer_items` must contain the keys of `newer` at the last revision of `older`. If `newer` starts after that
-    revision, pass the keys at its first revision instead.
+    `newer_items` contains the keys from `newer` to compare. They must be read at the last revision of `older`, or at
+    the first revision of `newer` if the two histories do not overlap.
     """
     if newer.last < older.last:
         return False
@@ -97,7 +97,8 @@ class Clock:
     def are_close(self, earlier: int, later: int) -> bool:
         """Check whether two revisions were probably written within a minute of each other.
 
-        If there are too few timestamps for an estimate, return False, which causes the user to be asked.
+        Return False if there are too few timestamps for an estimate. The deletions are then treated as separate
+        incidents, and the user is asked to choose.
         """
         before, after = self.around(earlier)
         _, after_later = self.around(later)

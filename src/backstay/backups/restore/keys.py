@@ -51,8 +51,8 @@ class KeyAction(Enum):
 
 @dataclass(slots=True)
 class KeyStep:
-    """The planned action for one key. `living` is the key's mod revision in the cluster when the plan was made, or 0 if
-    the key does not exist.
+    """The planned action for one key. The `living` field is the mod revision that the key had in the running cluster
+    when the plan was made, or 0 if the key did not exist.
     """
 
     key: bytes

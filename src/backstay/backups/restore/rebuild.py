@@ -79,9 +79,8 @@ def rebuild(
         with point.watched(progress.advance):
             found = None
             if native.absent is None:
-                # At the backup's own revision, the rebuilt file is compared with a recorded SHA-256, which also covers
-                # the records. If that comparison applies, the separate record digests are checked only when the backup
-                # is being verified.
+                # Skip the record digests if the whole file will be compared with its recorded SHA-256, because that
+                # hash covers the records too. An explicit verification still checks both.
                 is_digested = point.has_digest and (not is_promised or is_verification)
                 found = sorted_point(point, at, spill, entropy, SilentProgress(), stack, is_digested=is_digested)
             records, leases = found or _sorted(point, at, spill, entropy, stack)
@@ -218,11 +217,10 @@ def _with_leases(
 
 
 class _Survivors:
-    """Determines which records are excluded from HashKV. All records must be passed to `see`, in key order, before
-    `counts` is called.
+    """Determines which records etcd's HashKV excludes. Before calling `counts`, pass all records to `see` in key order.
 
-    At or below the compact revision, a record is included only if it is a put and the newest record of its key. If
-    there are no live keys, every record is included (see `formats.hashkv`).
+    Among the records at or below the compact revision, HashKV includes only the newest record of each key, and only if
+    it is a put. As an exception, it includes every record if the database has no live keys (see `formats.hashkv`).
     """
 
     def __init__(self, compact_revision: int) -> None:

@@ -90,8 +90,8 @@ class RestoredPoint:
     directory_plan: RestorePlan | None = None
     directory: snapshot_restore.RestoreResult | None = None
     closed_gaps: str = ""
-    """A notice that explains which records were omitted to remove gaps in the version numbers of keys. It is set only
-    when restoring to a file, and only if there were such gaps.
+    """A notice for the user if old records were omitted because a key's version numbers were not consecutive. It is set
+    only when restoring to a file.
     """
 
 
@@ -203,12 +203,11 @@ def _place(plan: PointPlan) -> Path:
 
 
 def _require_room(plan: PointPlan, spilled: int, disk: Disk) -> None:
-    """Raise `TargetFull` if there is not enough disk space for the restored data and the temporary files.
+    """Raise `TargetFull` if there is not enough disk space for the restored data and the temporary files. When
+    restoring a revision other than the backup's own, the check is skipped unless this is a restore test (drill).
 
-    A drill (restore test) always runs this check. Other restores run it only when restoring the backup's own revision.
-
-    `spilled` is the size of the temporary sort file, which is deleted before the database is copied for additional
-    members.
+    `spilled` is the size of the temporary sort file. That file is deleted before the database is copied for additional
+    members, so the space is not needed for both at once.
     """
     if spilled <= spare_memory():
         spilled = 0
@@ -258,8 +257,8 @@ def _last_version_gap(file: DurableFile) -> int:
 
 
 def _close_gaps(target: Path, rebuilt: Rebuilt, gap: int, disk: Disk) -> tuple[Rebuilt, bytes]:
-    """Replace the restored file with one that has no gaps in its key versions. A backup has such gaps if the source
-    etcd had already miscounted versions.
+    """Rewrite the restored file so that each key's version numbers are consecutive. They can have gaps if the etcd that
+    was backed up had already stored incorrect versions.
     """
     try:
         with open_file(target) as store, durable_file(disk, target, mode=FILE_MODE, replaces=True) as file:

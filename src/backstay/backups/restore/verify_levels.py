@@ -198,8 +198,8 @@ class PointVerifier:
         return RUN_CHANGED.at(file.name, f"its SHA-256 checksum is {sha256}")
 
     def _check_authentic(self, manifest: Manifest) -> list[Finding]:
-        # The manifest's signature and its position in the chain were already checked when the catalogue was read. Data
-        # files whose hash differs from the manifest have been recorded as lost (written off), so skip them.
+        # The manifest's signature and its position in the chain were already checked when the backups were listed. Any
+        # data file with a wrong hash at this stage has already been recorded as permanently lost, so skip it.
         runs = [run for run in manifest.runs if self._hashes[run.name] == run.sha256]
 
         def check() -> None:

@@ -1,14 +1,16 @@
 """Record locally which backups an operator has asked to delete with `backstay delete` (decision 0100).
 
 A backup is first marked for deletion in the repository and pruned later. The mark alone cannot be trusted, because an
-attacker with a host's signing key can create one too. The attacker cannot write to the host that prunes, however. A
-backup that the retention policy keeps is therefore pruned only if that host has a confirmation: a file which shows that
-an operator created or confirmed the mark there.
+attacker with a host's signing key can create one too. However, the attacker cannot write to the host that prunes.
+
+When an operator creates or confirms a mark on that host, a local confirmation file is therefore written. Without this
+file, the host does not prune a backup that the retention policy keeps.
 
     STATE/confirmed-marks/<confirmation>               read by the host's scheduled runs
     STATE/maintainer/confirmed-marks/<confirmation>    read by maintenance runs and `retention sweep`
 
-The agent's systemd unit cannot access the second directory, so the agent cannot make a maintenance run delete backups.
+The backup agent's systemd unit cannot access the second directory, so the agent cannot make a maintenance run delete
+backups.
 """
 
 import hashlib
@@ -23,10 +25,10 @@ lazy from backstay.durable import LocalDisk, write_durable
 
 
 def confirmation(backup: str, mark: str) -> str:
-    """Return the token that records an operator's confirmation, on this host, of the deletion mark on one backup.
+    """Return the token that this host stores to record that an operator confirmed the deletion of a backup.
 
-    The token depends on the backup's name as well as the mark, because the same mark may cover other backups or be
-    copied to them.
+    The token is a hash of both the backup's name and its deletion mark. The mark alone would not be enough, because it
+    may also cover other backups or be copied to them.
     """
     return hashlib.sha256(f"{backup} {mark}".encode()).hexdigest()
 

@@ -2,8 +2,8 @@
 
     STATE/<repository>/policy-<cluster>
 
-The stored policy is used to explain deletion marks that were valid before retention was extended. It is never used to
-authorise a deletion.
+After retention is extended, some backups may already be marked for deletion although the new policy keeps them. The
+stored policy shows that these marks were legitimate. It is never used to authorise a deletion.
 """
 
 import json

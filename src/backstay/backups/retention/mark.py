@@ -119,8 +119,8 @@ def mark_by_hand(
         deleted |= {point.sequence for point in lineage.states.swept}
         if unmarked := [point for point in own if point.sequence not in deleted]:
             cluster = unmarked[0].cluster
-            # Carry the previous retention period over to this commit, because the next retention plan compares its
-            # policy with the period recorded here.
+            # Copy the previously recorded retention period into this commit. The next retention plan reads it from here
+            # to detect whether retention was shortened.
             window = promised_before(catalogue, cluster).window
             change = Expiry(_numbers(unmarked), BY_HAND, "a person has deleted it", int(window.total_seconds()))
             mark = commit_change(
@@ -225,11 +225,12 @@ def commit_change(
     slots: tuple[SlotReference, ...] = (),
     only_after_backups: bool = True,
 ) -> Manifest:
-    """Commit a change to a lineage (a cluster's chain of manifests), unless another process has made a conflicting
-    commit.
+    """Commit a change to a cluster's chain of manifests (lineage), unless another process has made a conflicting
+    change.
 
-    `since` is the sequence number of the last manifest that the caller read. Any later commit is a conflict and raises
-    `RetentionChanged`. New backups are the exception: they are tolerated unless `only_after_backups` is false.
+    `since` is the sequence number of the last manifest that the caller read. Raise `RetentionChanged` if anything other
+    than a new backup has been committed since then. If `only_after_backups` is false, a new backup counts as a conflict
+    too.
     """
 
     def refuse_concurrent(manifest: Manifest) -> None:

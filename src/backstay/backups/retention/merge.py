@@ -1,11 +1,11 @@
 """Merge the incremental data files of deleted backups. If all backups between two retained backups have been deleted,
 the data files in between are replaced by one merged file.
 
-    1  Find the merge groups ("rows"): consecutive incremental files of which only the last ends a retained
-       backup (`policy.retention.merge_candidates`).
+    1  Find the groups to merge, called rows in the code. A group is a sequence of incremental files that leads
+       up to a retained backup, with no other retained backup in between (`policy.retention.merge_candidates`).
     2  Merge each group, store the new file and read it back (`repository.retention.run_merge`).
     3  Read all records of the newest and oldest backups that would use the new files, and check every digest.
-    4  Record each lineage's groups in one commit. The replaced files are pruned after the grace period.
+    4  Record the merges in one commit per backup chain. The replaced files are pruned after the grace period.
 
 Merging requires a private key because it reads the data files. A merged file is merged again only after it has been
 verified (see `merge_proof`). A group whose files are inconsistent or unreadable is reported and skipped. If the process
@@ -43,8 +43,9 @@ _CHAIN = (ObjectClass.BASE, ObjectClass.STATE, ObjectClass.MERGED)
 
 @dataclass(frozen=True, slots=True)
 class MergeResult:
-    """The result of a merge: the number of groups merged, the number of data files replaced, and their size before and
-    after. `merges` is the verification status of the merged files, which the host should save in its state.
+    """The result of merging data files: the number of merged files created, the number of files that they replace, and
+    the total size before and after. `merges` records which merged files have been verified, and the caller should save
+    it in the host's local state.
     """
 
     rows: int = 0
@@ -108,7 +109,9 @@ def plan_merge(
 def _split_row(
     row: Sequence[RunReference], largest: int | None, doubtful: Collection[str]
 ) -> Iterator[tuple[RunReference, ...]]:
-    """Split a merge group so that no merged file exceeds the storage's size limit. Files in `doubtful` are excluded."""
+    """Split a group of data files into smaller groups, so that no merged file exceeds the storage's size limit.
+    Unverified files from earlier merges (`doubtful`) are excluded.
+    """
     piece: list[RunReference] = []
     for run in row:
         is_too_large = largest is not None and sum(earlier.size for earlier in piece) + run.size > largest

@@ -1,9 +1,9 @@
-"""Verify a merged data file by reading it before the original files are deleted. The signed commit that records the
-merge is not sufficient evidence on its own.
+"""Verify the contents of a merged data file before the files that it replaces are deleted. The signed commit that
+records the merge does not prove that the contents are correct.
 
-Each host remembers the merges that it has performed or verified (see `backups.create.host_state`), and does not read
-those files again. Verification requires a private key, so the original files are kept until a host that has one has
-verified the merged file.
+Verification requires a private key, so the original files are kept until a host with such a key has verified the merged
+file. Each host records the merges that it has performed or verified (see `backups.create.host_state`), and does not
+read those files again.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -112,8 +112,8 @@ class Compactions:
 
     def _of(self, point: Manifest) -> int:
         if point.sequence not in self._known:
-            # Revision history that has been marked for deletion can still be undeleted. Treat it as removed only if it
-            # is no longer stored.
+            # A backup's revision history can still be undeleted after it has been marked for deletion. Treat the
+            # history as removed only if its files no longer exist.
             faded = point.is_state_only and not has_history(self._named[point.sequence], self._sizes)
             facts = facts_of(self._repository, replace(point, is_state_only=faded))
             self._known[point.sequence] = facts.compact_revision

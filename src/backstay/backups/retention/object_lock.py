@@ -64,10 +64,11 @@ class _Span(NamedTuple):
 def lock_point(
     repository: Repository, point: Manifest, policy: Policy, new_runs: Collection[str] | None = None
 ) -> Locked:
-    """Lock a new backup's files, its manifest, and the repository's description and trust documents.
+    """Apply object locks to a new backup's files and manifest, and to the repository's description and lists of trusted
+    keys.
 
-    If `new_runs` is given, other data files are skipped. They were locked with earlier backups, and `extend_locks`
-    extends their locks before they expire.
+    If `new_runs` is given, it lists the data files that this backup added, and other data files are skipped. Those
+    files were locked with earlier backups, and `extend_locks` extends their locks before they expire.
     """
     wanted = dict.fromkeys(_root_documents(repository), lock_until("manifest", point.time, policy))
     for name, span in _spans([point], policy).items():
@@ -79,9 +80,10 @@ def lock_point(
 def extend_locks(repository: Repository, points: Iterable[Manifest], policy: Policy, *, now: datetime) -> Locked:
     """Extend the object locks of the retained backups if less than a quarter of the lock period remains.
 
-    Several backups can share a file. Regardless of its age, the file stays locked for as long as the last backup that
-    needs it. The initial expiry of each lock can be computed from the backup manifests, so the storage is only asked
-    for the actual expiry shortly before that time.
+    A file that several backups share stays locked for as long as any of them requires, however old the file is.
+
+    To save requests, each lock's initial expiry is computed from the backup manifests. The storage is queried for the
+    actual expiry only when that time is near or has passed.
     """
     store = repository.store
     if store.features().locks is Answer.NO:
@@ -110,8 +112,8 @@ def extend_locks(repository: Repository, points: Iterable[Manifest], policy: Pol
 def lock_holds(repository: Repository, now: datetime, *, renew_all: bool = False) -> Locked:
     """Set or renew the object locks on each active retention hold and on the backups that it protects.
 
-    The hold's own file is locked after its backups, so checking that one lock is enough to see whether a renewal is
-    due. Set `renew_all` to lock everything again after files have been replaced.
+    The hold's file is locked last, so its lock alone shows whether the backups need to be locked again. Set `renew_all`
+    to lock everything regardless, which is necessary after files have been replaced.
     """
     store = repository.store
     if store.features().locks is Answer.NO:
@@ -127,8 +129,8 @@ def lock_holds(repository: Repository, now: datetime, *, renew_all: bool = False
 
 
 def _lock_uncompared(repository: Repository, points: Sequence[Manifest], policy: Policy, now: datetime) -> None:
-    """Extend the storage lock on expired backups that are still waiting to be checked for data loss against a later
-    backup. The lock is short at first, because the host that performs the check may just be late.
+    """Extend the object locks of expired backups that must be kept until a later backup is compared with them to check
+    for data loss. The first extensions are short, because the check may only be delayed.
     """
     old = [point for point in points[:-1] if lock_until("manifest", point.time, policy) <= now]
     waiting = uncompared_points(repository, read_catalogue(repository)) if old else frozenset()
@@ -184,12 +186,12 @@ def _root_documents(repository: Repository) -> tuple[str, ...]:
 
 
 def _present_slots(repository: Repository, listed: str) -> list[str]:
-    """Return the names of the key slots that the current recipients need. A key slot is a data key encrypted to one
-    recipient.
+    """Return the names of the key slots that the current recipients need for one data key. A key slot is a copy of a
+    data key, encrypted to one recipient.
 
-    `listed` is an object name from a manifest. If it is a key slot, the result has one name per current recipient for
-    the same data key. Otherwise, the result is empty. The manifest alone is not enough, because it lists only the slots
-    that existed when it was written.
+    A manifest lists only the slots that existed when it was written, and recipients may have been added since. `listed`
+    is an object name from a manifest and identifies the data key. If it is not the name of a key slot, the result is
+    empty.
     """
     if (epoch := object_names.slot_epoch(listed)) is None:
         return []

@@ -1,13 +1,13 @@
-"""Find small repository objects that are no longer needed.
+"""Find small repository objects that are no longer needed:
 
-* Key slots: all slots of an old data key (an epoch), if no remaining manifest or data file needs the key.
-* Verification results ("facts"): those older than 30 days. For an existing backup, the newest record of each distinct
-  result is kept.
-* Key verification records ("proofs"): those older than 30 days. The newest complete record for each recipient is kept.
-* Tags: those older than 30 days whose backups no longer exist.
+* The encrypted copies (key slots) of an old data key that no remaining manifest or data file needs.
+* Backup verification results older than 30 days. While a backup exists, the newest record of each distinct result is
+  kept.
+* Key test results older than 30 days. The newest complete record for each recipient is kept.
+* Tags older than 30 days whose backups no longer exist.
 
-All slots of an epoch are kept while a manifest references any of them, because the slots change with the recipients. A
-data file's epoch is read from its header. Unreadable objects are kept.
+If a manifest references any slot of a data key, all slots of that key are kept, because the recipients may have changed
+since the manifest was written. The key that a data file needs is read from its header. Unreadable objects are kept.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -26,8 +26,8 @@ from backstay.repository.repository import Repository
 
 DOCUMENT_AGE = timedelta(days=30)
 EPOCH_AGE = timedelta(days=30)
-"""The minimum age of a data key (an epoch) before its encrypted copies (key slots) can be deleted. A backup in progress
-never uses a key this old.
+"""The minimum age of a data key before its encrypted copies (key slots) can be deleted. The age is high enough that no
+backup in progress can still be using the key.
 """
 
 

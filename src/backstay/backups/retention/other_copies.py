@@ -36,13 +36,12 @@ def held_by(points: Iterable[Manifest], other: Repository) -> frozenset[str]:
 
 
 def held_elsewhere(points: Sequence[Manifest], others: Iterable[Opened], *, promised: timedelta) -> frozenset[str]:
-    """Return the IDs of the backups that replication does not prevent from being deleted. A backup qualifies if any of
-    the following is true:
+    """Return the IDs of the backups that do not have to wait for replication before they are deleted. A backup
+    qualifies in any of these cases:
 
-    * It exists and has been verified in one of the other repositories (`others`). An unreadable repository is treated
-      as empty.
-    * It is older than the newest backup by more than the period `promised`.
-    * It is an extra (unscheduled) backup, which is allowed to exist in only one repository.
+    * It exists and has been verified in one of the other repositories. An unreadable repository is treated as empty.
+    * Its age, measured from the newest backup, exceeds the period given in `promised`.
+    * It is an extra (unscheduled) backup, which does not need to be replicated.
     """
     newest = max((point.time for point in points), default=None)
     removable = {point.id for point in points if newest is not None and newest - point.time > promised}

@@ -113,13 +113,14 @@ def make_plan(
 ) -> Plan:
     """Compute the retention plan as of `now`, for all clusters or for `cluster` only.
 
-    `readable` returns a backup's decrypted metadata, or None if there is no private key. `pinned` lists the backups in
-    use. `copied` lists the backups that exist in another repository, or is None if replication is not required. The
-    newest backup must have been verified to `head_level`.
+    * `readable`: a function that returns a backup's decrypted metadata, or None if there is no private key.
+    * `pinned`: the backups that are in use.
+    * `copied`: the backups that exist in another repository, or None if replication is not required.
+    * `head_level`: the verification level that the newest backup must have reached.
 
-    If a `gradual` plan would be rejected only for deleting too many backups, it deletes just the oldest: up to 20% of
-    all backups or three, whichever is more. It also waits until a full day of revision history has expired before
-    dropping it, so that most scheduled runs do not need a commit.
+    Scheduled runs set `gradual`, which has two effects. First, a plan that would be rejected only for deleting too many
+    backups is reduced to the oldest ones: up to 20% of all backups or three, whichever is more. Second, expired
+    revision history is dropped only once a full day of it has accumulated, so that most runs do not need a commit.
 
     Raise an error if the catalogue is corrupt, because a plan must account for every backup.
     """
@@ -201,8 +202,11 @@ def lost_archive(repository: Repository, catalogue: Catalogue, plan: Plan) -> Se
 
 
 def promised_before(catalogue: Catalogue, cluster: str = "") -> Reach:
-    """Return the retention periods that were last recorded for backups and for their revision history. They are read
-    from the newest `Expiry` and `Fade` commits respectively. A period is zero if there is no such commit.
+    """Return the retention periods that were last recorded in the repository.
+
+    The period for backups comes from the newest commit that marked backups for deletion (`Expiry`). The period for
+    revision history comes from the newest commit that dropped history (`Fade`). A period is zero if there is no such
+    commit.
     """
 
     def newest(kind: type[Expiry | Fade]) -> timedelta:
@@ -228,12 +232,12 @@ def policy_text(policy: Policy) -> str:
 def point_of(
     manifest: Manifest, stored: Blob | None, level: int, parents: Mapping[str, str], facts: PointFacts | None = None
 ) -> Point:
-    """Convert a manifest to the `Point` type used by retention policies.
+    """Convert a backup's manifest to the `Point` type used by retention policies.
 
     * `stored`: the manifest's object in storage.
-    * `level`: the rank of the backup's verification level.
-    * `parents`: maps each chain of backups (lineage) to the chain that it continues. The backup that records this link
-      is usually deleted early, so the caller gets the mapping from `Catalogue.parents_among`.
+    * `level`: the backup's verification level, as a number.
+    * `parents`: maps each chain of backups (lineage) to the earlier chain that it continues. The caller gets this from
+      `Catalogue.parents_among`, because the backup that recorded the link has usually been deleted.
     """
     original, _ = manifest.original
     return Point(
@@ -278,8 +282,8 @@ def _find_expired_history(
 ) -> tuple[Point, ...]:
     """Return the backups whose revision history can be dropped.
 
-    History is dropped for several backups at once: a cluster is skipped until its oldest history has been expired for
-    at least the period given in `together`.
+    To drop the history of several backups at once, nothing is returned for a cluster until its oldest history has been
+    expired for a minimum period (`together`).
     """
     with_history = {manifest.id: manifest for manifest in manifests if manifest.of_kind(ObjectClass.HISTORY)}
     expired = [point for point in fading_points(decision) if point.id in with_history]

@@ -1,12 +1,11 @@
-"""Evaluate a retention policy against every stored backup, including those that a commit has marked or recorded as
-deleted.
+"""Evaluate a retention policy against every stored backup, including backups that are pending deletion.
 
 * `every_point` returns the retained backups and those pending deletion.
 * `marked_points` returns only the backups pending deletion, which can be undeleted.
-* `judge` finds the backups that the policy keeps and those that keep their revision history.
+* `judge` determines which backups and which revision history the policy keeps.
 * `deleted_by_hand` returns the backups that an operator marked for deletion on this host.
 * `overdue_points` returns the backups that should have been deleted days ago.
-* `notice` returns a warning for commands that list backups.
+* `notice` returns a warning about suspicious deletions, for commands that list backups.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -140,8 +139,10 @@ def disputed_points(
 
 
 def deleted_by_hand(catalogue: Catalogue, confirmed: Collection[str]) -> set[str]:
-    """Return the IDs of the backups that an operator deleted on this host. The host keeps a token for each such request
-    (`confirmed`), and the token must match the commit that currently marks the backup for deletion.
+    """Return the IDs of the backups that an operator asked to delete on this host.
+
+    `confirmed` contains the tokens that this host stored for those requests. A token is valid only if it matches the
+    commit that currently marks the backup for deletion.
     """
     marks = all_marks(catalogue) if confirmed else {}
     return {name for name, mark in marks.items() if confirmation(name, mark.sha256) in confirmed}
@@ -183,9 +184,11 @@ def overdue_points(
     *,
     cluster: str,
 ) -> tuple[Manifest, ...]:
-    """Return the backups of `cluster` that are overdue for pruning. A backup is overdue if it has been expired under
-    `policy` for at least the duration `after`, unless it was on hold or awaiting a check for data loss. If any backup
-    was pruned during that period, return an empty tuple.
+    """Return the backups of `cluster` that should have been pruned some time ago.
+
+    A backup is overdue once it has been expired for the period given in `after`. Backups that were on hold or awaiting
+    a check for data loss do not count. If any backup was pruned during that period, pruning is working, so the result
+    is empty.
 
     The period is measured back from the second newest backup rather than from now, because there may have been no
     opportunity to prune during a pause or between weekly backups.
@@ -214,11 +217,11 @@ def notice(
 ) -> str:
     """Return a warning if the pending backup deletions look like a mistake or an attack, or an empty string otherwise.
 
-    Normally, maintenance marks only a few backups for deletion at a time. A prune then selects only marked backups and
-    deletes them immediately. Anything else is suspicious. The warning does not block deletion, but each prune
-    re-evaluates the backups.
+    Normally, only a few backups are marked for deletion at a time, and a prune deletes only marked backups and removes
+    their files immediately. Deletions that do not follow this pattern are suspicious. The warning does not block them,
+    but each prune checks for itself whether a backup may be deleted.
 
-    `own_marks` lists the commits made by this host.
+    `own_marks` lists the commits made by this host, which are trusted.
     """
     if not catalogue.expired and not catalogue.swept:
         return ""

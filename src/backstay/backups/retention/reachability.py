@@ -1,11 +1,13 @@
-"""Find the objects that can be deleted from one lineage (a chain of backups). The `sweep` module performs the deletion.
+"""Find the objects that can be deleted from one chain of backups (lineage). The `sweep` module performs the deletion.
 
-* Backups: marked backups whose grace period has passed, unless they are held or in use. The retention policy must also
-  allow the deletion and a later backup must have been compared with them, unless an operator deleted them on this host.
-* History: the older revisions of retained backups, which can still be restored at their own revision.
-* Data files: those that no retained backup needs, that a verified merged file has replaced, or that no manifest
-  references.
-* Manifests: those below the floor, which is the first manifest that is still needed.
+* A backup can be deleted if it is marked for deletion, its grace period has passed, and it is not on hold or in use.
+  Unless an operator deleted it on this host, two more conditions apply: the retention policy must allow the deletion,
+  and a later backup must have been compared with it to check for data loss.
+* The revision history of a retained backup can be deleted separately. The backup can then be restored only at its own
+  revision.
+* A data file can be deleted if no retained backup needs it, a verified merged file has replaced it, or no manifest
+  references it.
+* A manifest can be deleted if it precedes the oldest manifest that is still needed (the floor).
 
 Objects are kept if in doubt. A retained backup protects the data files that it references and any merged files that
 replaced them. A manifest's age is measured from its own timestamp or its storage time, whichever is later. Manifests
@@ -40,11 +42,12 @@ _MANIFESTS_WORTH_A_COMMIT = 100
 
 
 class FloorPlan(NamedTuple):
-    """The plan for deleting old manifests.
+    """The plan for deleting the old manifests of a backup chain.
 
-    * `floor`: the oldest manifest that is still needed. The next commit records it
-    * `keep_from`: the sequence number of the oldest manifest to keep
-    * `is_new`: whether `floor` has moved forward. If so, a commit is needed to record it even if nothing else changes
+    * `floor`: the start of the chain, which is the oldest manifest that is still needed. The next commit records it.
+    * `keep_from`: the sequence number of the oldest manifest to keep.
+    * `is_new`: whether the start has moved forward. If so, a commit is needed to record it even if nothing else
+      changes.
     """
 
     floor: Floor | None
@@ -69,7 +72,9 @@ class LineagePlan:
     remove_runs: tuple[Blob, ...]
     remove_manifests: tuple[str, ...]
     undeclared_points: tuple[Manifest, ...]
-    """The backups in `remove_points` whose deletion has not already been recorded in the repository by an earlier prune."""
+    """The backups that this prune deletes and that no earlier prune has recorded as deleted. This is a subset of
+    `remove_points`.
+    """
     undeclared_runs: tuple[str, ...]
     floor: Floor | None
     is_floor_new: bool
@@ -114,11 +119,11 @@ class Inventory:
     for data loss.
     """
     deleted_by_hand: Collection[str] = ()
-    """The IDs of the backups that an operator deleted manually on this host. A backup is listed only if a good later
-    backup exists.
+    """The IDs of the backups that an operator deleted manually on this host, provided that a later backup is retained
+    and has no known problems.
 
     These backups can be pruned even if the retention policy would keep them, and even if they have not been compared
-    with a later backup.
+    with a later backup to check for data loss.
     """
     proofs: Collection[str] = ()
     """The IDs of the manifests that must be kept because they record that an existing backup passed its data loss
@@ -290,13 +295,15 @@ def _first_used_manifest(
 def _plan_floor(
     lineage: Lineage, manifests: Mapping[int, Manifest], inventory: Inventory, *, first_used: int
 ) -> FloorPlan:
-    """Decide which old manifests to delete by choosing the floor: the sequence number below which manifests are
-    deleted.
+    """Decide which old manifests to delete by choosing the new start of the chain (the floor). Manifests with a lower
+    sequence number are deleted.
 
-    The floor is raised only if that allows many manifests, or all of the unused ones, to be deleted.
+    Moving the floor requires a commit, so it is moved only if many manifests, or all of the unused ones, can then be
+    deleted.
     """
-    # Do not split the chain at manifests that were written off (recorded as lost). A split could place the floor at
-    # that gap, which would delete the manifests before it.
+    # Find where each unbroken part of the chain starts. Manifests that were recorded as lost do not count as a break.
+    # Otherwise, the start of the chain (the floor) could be moved past them, and all earlier manifests would be
+    # deleted.
     part_starts = [number for number in manifests if number - 1 not in manifests and number not in lineage.bridged]
     last_part = max(part_starts)
     current = _current_floor(lineage, manifests, inventory.writer)
@@ -306,8 +313,9 @@ def _plan_floor(
         unchanged = FloorPlan(floor=current, keep_from=current.sequence)
 
     if first_used < last_part:
-        # A manifest that is still needed comes before a gap in the chain, so the start of the chain (the floor) cannot
-        # be moved forward. Only the manifests before the previous gap can be deleted.
+        # The chain has a gap after the oldest manifest that is still needed, so the start of the chain (the floor)
+        # cannot be moved forward. Keep the whole unbroken part that contains this manifest, and delete only earlier
+        # parts.
         if current is None:
             return unchanged
         return FloorPlan(floor=current, keep_from=max(number for number in part_starts if number <= first_used))
@@ -326,11 +334,11 @@ def _plan_floor(
 
 
 def _current_floor(lineage: Lineage, manifests: Mapping[int, Manifest], writer: str) -> Floor | None:
-    """Return the oldest manifest that the last prune recorded as required (the floor), provided that `writer` signed
-    that prune or is empty.
+    """Return the start of the manifest chain (the floor) as recorded by the last prune, or None if that record cannot
+    be used.
 
-    The floor is the starting point of the manifest chain. A floor recorded by another host is not reused, because
-    revoking that host would leave the chain without a starting point.
+    If `writer` is given, the prune must have been signed with that key. A floor recorded by another host is not reused,
+    because revoking that host would leave the chain without a starting point.
     """
     for commit in reversed(lineage.manifests):
         if not isinstance(commit.change, Sweep):

@@ -1,19 +1,26 @@
 """Prune a repository by listing unneeded objects in a signed commit and then deleting them.
 
-    1  Acquire the lease, read all manifests, holds and pins, list all objects, and verify any new merges.
-    2  For each lineage, find and commit what can be deleted (`reachability`). Restart if another commit wins.
-    3  Check the pins again, delete in batches while checking the lease, then delete manifests below the floor.
-    4  Delete the documents about deleted backups and the key slots of unused epochs (`orphans`).
+    1  Acquire the maintenance lease, read the repository's state and verify any newly merged data files.
+    2  For each backup chain, find what can be deleted (`reachability`) and commit the list. Start again if
+       another process made a conflicting commit.
+    3  Check again which backups are in use. Delete the data in batches while checking the lease, and then
+       delete the old manifests.
+    4  Delete the metadata of deleted backups and the unused encryption keys (`orphans`).
 
-A prune does not trust other hosts' commits, because an attacker who compromises a host can use its key to sign marks,
-merges and prunes. Each prune therefore makes its own decision. It does not delete a backup that has not been compared
-with a later one (see `history.proof`) or that a given policy retains, unless an operator deleted it on this host (see
-`confirmed_marks`). Without a policy, it refuses by default to delete more than 20% of the backups. On a replica, it
-does not commit, and deletes only expired archive batches and the objects listed by prunes of the original repository.
+A prune does not trust other hosts' commits, because an attacker who compromises a host can use its key to sign deletion
+marks, merges and prunes. Each prune therefore makes its own decision. It keeps the backups that the given policy
+retains, and those that have not been compared with a later backup to check for data loss (see `history.proof`). Only a
+deletion that an operator requested on this host overrides this (see `confirmed_marks`). Without a policy, a prune
+refuses by default to delete more than 20% of the backups.
 
-An interrupted prune has not deleted anything that a remaining backup needs, and the next prune deletes the rest of the
-listed objects. Locked objects are kept and listed in the result, which is not an error. A deletion that is denied
-without a lock is reported as a finding. A backup is recorded as deleted only after its files have been deleted.
+On a replica, a prune does not commit. It deletes only expired archive batches and the objects listed by prunes of the
+original repository.
+
+A prune can be interrupted safely: the remaining backups are not affected, and the next prune deletes the rest of the
+listed objects. A backup is recorded as deleted only after its files have been deleted.
+
+Locked objects are kept and listed in the result, which is not an error. If the storage refuses to delete an object that
+is not locked, this is reported as a finding.
 """
 
 import logging
@@ -189,19 +196,20 @@ def sweep(
     confirmed: Collection[str] = (),
     allow_many: bool = False,
 ) -> SweepResult:
-    """Delete the backups that were marked at least `grace` ago, and any unreferenced objects.
+    """Delete the backups that were marked for deletion at least `grace` ago, and any unreferenced objects.
 
     If `policies` is given, a backup is deleted only if its cluster has a policy and that policy does not retain it.
-    Without `policies`, `RetentionRefused` is raised if more than 20% of the backups would be deleted or lose their
-    revision history, unless `allow_many` is set. Manual deletions listed in `confirmed` are exempt from both rules if a
-    good later backup exists.
+    Otherwise, `RetentionRefused` is raised if more than 20% of the backups would be deleted or lose their revision
+    history. `allow_many` disables this limit. Neither rule applies to a deletion that an operator requested
+    (`confirmed`), provided that a later backup is retained and has no known problems.
 
-    Data files replaced by a merge are deleted only if the merge is in `proven`, or if this host has a private key and
-    can verify it now.
+    Data files replaced by a merge are deleted only after the merge has been verified. `proven` lists the merges
+    verified earlier, and other merges are verified now if this host has a private key.
 
-    If `key` is None, as for a replica, nothing is committed, and only expired archive batches and objects listed by
-    earlier prunes are deleted. May raise `LeaseHeld`, `LeaseLost`, `SigningKeyInvalid`, `RetentionChanged` or an error
-    for a corrupt catalogue.
+    A replica is pruned without a signing `key`. Nothing is committed in that case, and only expired archive batches and
+    objects listed by earlier prunes are deleted.
+
+    May raise `LeaseHeld`, `LeaseLost`, `SigningKeyInvalid`, `RetentionChanged` or an error for a corrupt catalogue.
     """
     if key is not None:
         require_maintainer(repository, key)
@@ -261,8 +269,8 @@ def _declare(repository: Repository, plan: SweepPlan, key: SigningKey, lease: Ma
 class _Sweeper:
     """Deletes the objects in a prune plan.
 
-    A prune lists objects in a signed commit before it deletes them. `only_declared` is set if this prune cannot commit,
-    and restricts it to expired archive batches and the objects that earlier prunes listed.
+    A prune normally lists the objects in a signed commit before it deletes them. If it cannot commit, the caller sets
+    `only_declared`. Only expired archive batches and the objects listed by earlier prunes are then deleted.
     """
 
     def __init__(
@@ -425,8 +433,8 @@ def _with_policies(
     facts: Sequence[Fact],
     policies: Sequence[ClusterPolicy],
 ) -> Inventory:
-    """Return a copy of `inventory` that lists the backups and the revision history that the retention policies protect.
-    If a cluster has no policy, all of its backups are kept, including their history.
+    """Apply the retention policies, and return a copy of `inventory` that records which backups and which revision
+    history must be kept. If a cluster has no policy, all of its backups are kept, including their history.
     """
     judged_clusters = {entry.cluster for entry in policies}
     others = (point for point in points if judged_clusters.isdisjoint(("", point.cluster)))

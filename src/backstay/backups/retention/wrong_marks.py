@@ -18,8 +18,8 @@ lazy from backstay.backups.retention.policy_check import all_marks, marks_of
 
 @dataclass(frozen=True, slots=True)
 class PreviousPolicy:
-    """The retention policy that applied when this host last checked. It cannot have been in effect after `until`, the
-    time at which backstay.toml was last changed.
+    """The retention policy that was in effect when this host last checked the repository. `until` is the time at which
+    backstay.toml was last changed, so the policy was replaced no later than that.
     """
 
     policy: Policy
@@ -31,14 +31,14 @@ class WrongMarks:
     """The backups that are marked or recorded as deleted even though the retention policy keeps them."""
 
     outdated: tuple[Manifest, ...]
-    """The backups whose deletion marks are explained by an earlier retention policy. Either this host marked them for
-    deletion, or another host did so in line with this host's previous policy.
+    """The backups that were legitimately marked for deletion under an earlier retention policy. They were marked either
+    by this host, or by another host in a way that this host's previous policy allowed.
     """
     disputed: tuple[Manifest, ...]
     """The backups that are marked for deletion although no earlier retention policy explains it, which may indicate an attack."""
     inherited: tuple[Manifest, ...]
-    """The commits in which other hosts marked the backups in `outdated` for deletion. Commits that this host has
-    already recorded are omitted.
+    """The commits from other hosts that marked backups for deletion under the earlier retention policy (see
+    `outdated`). Commits that this host has already recorded in its local state are omitted.
     """
 
 
@@ -49,8 +49,10 @@ def wrong_marks(
     find_previous: Callable[[], PreviousPolicy | None],
     own_marks: Collection[str],
 ) -> WrongMarks:
-    """Classify the backups that are marked for deletion although `policy` retains them. A mark is outdated if this host
-    set it or this host's previous policy explains it. Otherwise, it is disputed and may be an attack.
+    """Determine why backups are marked for deletion although `policy` retains them.
+
+    A mark is classed as outdated if this host set it, or if this host's previous policy allowed it. Any other mark may
+    be an attack and is classed as disputed.
 
     `kept_by` is a function that returns the marked backups that a given policy retains.
     """
@@ -70,15 +72,17 @@ def wrong_marks(
 def _inherited(
     catalogue: Catalogue, points: Sequence[Manifest], kept_before: Sequence[Manifest], until: datetime
 ) -> dict[str, Manifest]:
-    """Return the commits whose deletion marks can be explained by the previous, shorter retention policy, keyed by
-    SHA-256. A commit qualifies if it:
+    """Return the commits that legitimately marked any of the backups in `points` for deletion under the previous,
+    shorter retention policy. The result is keyed by SHA-256.
 
-    * marked one of the backups in `points` for deletion by policy
-    * was made no later than `until`
-    * did not mark any backup that the previous policy also kept (`kept_before`)
+    A commit is legitimate if all of the following are true:
 
-    A commit made after `until` comes from a host that still uses the shorter policy. That host must be reported,
-    because it will delete the backups.
+    * It resulted from a retention policy rather than a manual deletion.
+    * It was made no later than the policy change (`until`).
+    * It did not mark any backup that the previous policy kept (`kept_before`).
+
+    A later commit comes from a host that still uses the shorter policy. That host must be reported, because it will
+    delete the backups.
     """
     marks = all_marks(catalogue)
     wrong_before = {marks[point.id].sha256 for point in kept_before}

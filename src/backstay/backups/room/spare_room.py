@@ -32,8 +32,8 @@ schedule.
 
 File = tuple[datetime, int]
 _LEVELS = 2
-"""The depth of the search for other backups on the same disk. The search goes up this many parent directories and
-descends the same number of levels from each, which covers layouts such as `nas/cluster/repository`.
+"""How far to search for other backups on the same disk, in directory levels. The search starts from this many parent
+directories and descends this many levels into each, which covers layouts such as `nas/cluster/repository`.
 """
 _MOST_FOLDERS = 200
 _MOST_NAMES = 500
@@ -51,8 +51,8 @@ def require_spare_room(
     scratch: Path | None = None,
     database_bytes: int = 0,
 ) -> None:
-    """Raise `TargetFull` if there is not enough disk space left for scheduled backups. The space must last until the
-    data that is being stored now expires.
+    """Raise `TargetFull` unless the disk has enough free space for all scheduled backups that will be taken before the
+    data being stored now expires.
 
     `configured` lists the locations of all destinations in backstay.toml. If the `scratch` directory is on the same
     disk, the temporary space needed there is included. If `policy` is None, only the upcoming backups are counted.

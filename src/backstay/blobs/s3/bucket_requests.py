@@ -1,10 +1,11 @@
-"""Send the S3 requests that obstore does not support, using botocore without retries.
+"""Send the S3 requests that obstore does not support, using botocore without retries. Both addressing styles are
+supported:
 
     path style       https://HOST/BUCKET        used by most self-hosted servers
     virtual host     https://BUCKET.HOST        used by AWS and required by many providers
 
-`listed` can list a bucket in which other tools have created keys that obstore rejects, such as `a//b`. obstore fails to
-read an entire listing page if it contains such a key, which would hide the backups on that page.
+This module can also list a bucket (see `listed`). Other tools may create keys that obstore rejects, such as `a//b`. One
+such key makes obstore fail on the entire listing page, which would hide the backups on that page.
 """
 
 import ipaddress

@@ -16,8 +16,8 @@ from backstay.https.aws_client import AwsResponse
 
 MODES = ("governance", "compliance")
 _NONE = frozenset({"NoSuchObjectLockConfiguration"})
-"""The AWS error code for an object that has no lock. Other servers return the same code as for a bucket that does not
-support locks.
+"""The error code that AWS returns for an object without a lock. Other servers do not distinguish this case from a
+bucket that does not support locks, and return one of the codes in `_CANNOT`.
 """
 _CANNOT = frozenset(
     {
@@ -44,12 +44,12 @@ class ObjectLocks:
         self._refusal: errors.BackstayError | None = None
 
     def refusal(self) -> errors.BackstayError | None:
-        """Return the error that explains why objects cannot be locked (`LockUnsupported` or `StorageDenied`), or None
-        if they can.
+        """Check whether the bucket supports Object Lock. Return None if it does, or otherwise the error that explains
+        why not (`LockUnsupported` or `StorageDenied`). The result is cached.
 
-        The result is cached. Servers without Object Lock respond to this request in many different ways, so an error
-        response is taken to mean that locks are unavailable, and other operations still work. If the server is busy or
-        unreachable, the error is raised and the next call tries again.
+        Servers without Object Lock reject the check in many different ways, so an error response is normally taken to
+        mean that locks are unavailable. Other operations still work. If the server is busy or unreachable, the error is
+        raised instead and the next call tries again.
         """
         if not self._asked:
             self._refusal = self._find_refusal()
@@ -114,8 +114,8 @@ class ObjectLocks:
         """Change an object's lock to the configured mode. If the server refuses, extend the lock in its current mode
         instead.
 
-        A refusal is normally not an error. It is raised as one only if both this lock and the bucket's default
-        retention use governance mode, because new objects would then get the wrong mode too.
+        A refusal is normally ignored. However, if this lock is in governance mode and that is also the bucket's
+        default, every new object would get the wrong mode too. In that case, raise `StorageDenied`.
         """
         try:
             self._put_retention(path, self._mode, max(until, before.until))

@@ -89,8 +89,8 @@ AWS = replace(
         "NoSuchBucket": f"{_ELSEWHERE}; otherwise create the bucket or correct its name",
     },
 )
-"""The S3 error codes and advice for a location without an endpoint. The advice mentions the endpoint because users of
-other S3 servers often forget to set it.
+"""The S3 error codes and suggested fixes for a location that does not specify an endpoint. The suggestions mention the
+endpoint because users of S3-compatible servers often forget to set it.
 """
 
 

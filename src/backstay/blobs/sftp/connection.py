@@ -273,8 +273,8 @@ class SftpConnection:
                         "if the key has a passphrase, set BACKSTAY_SFTP_KEY_PASSPHRASE",
                     ) from problem
         if keys or self.options.password:
-            # Another SSH key or a password is available, so a login failure must not be blamed on the key whose
-            # passphrase is missing.
+            # Do not report a missing key passphrase as the cause of a login failure, because another SSH key or a
+            # password is available.
             self._locked = ""
         return keys
 

@@ -157,8 +157,8 @@ class ListingCacheStore(ForwardingStore):
         yield content
 
     def unread(self, prefix: str, limit_bytes: int) -> int:
-        """Count the objects under `prefix` that are not cached. A cache entry counts only if it was stored by
-        `read_all` with the same `limit_bytes`.
+        """Count the objects under `prefix` that `read_all` would have to fetch from the storage. The size limit is part
+        of the cache key, so `limit_bytes` must match the value passed to `read_all`.
         """
         return sum(not self._disk.has(self._key(blob, 0, limit_bytes + 1)) for blob in self.list(prefix))
 

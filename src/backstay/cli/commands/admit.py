@@ -85,8 +85,9 @@ def admit(call: RepositoryCall, *, root_key: tuple[Path, ...], writer: str, main
 
 
 def _label_in_all(call: RepositoryCall, copies: AllCopies, *, is_maintainer: bool) -> str:
-    """Choose this host's label. Reuse the label that it already has in one of the repositories, or otherwise pick one
-    that is unused in all of them. If two hosts shared a label, `revoke NAME` could revoke both.
+    """Choose the name (label) under which the repositories list this host. If the host already has a label in one
+    repository, reuse it. Otherwise, pick a label that no repository uses, because `revoke NAME` could revoke both hosts
+    if two shared a label.
     """
     usual = require_label((socket.gethostname() or "this host") + ("-maintainer" if is_maintainer else ""))
     taken: set[str] = set()

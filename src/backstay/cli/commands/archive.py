@@ -182,8 +182,8 @@ class _Reports:
         self._call, self._cluster = call, cluster
         self._status: FollowerStatus | None = None
         self._reported = set[str]()
-        """The problems reported since archiving last succeeded. A set is needed because errors from different members
-        can alternate.
+        """The problems that have been reported since archiving last succeeded. Storing only the latest would not
+        prevent repeats, because errors from different members can alternate.
         """
         is_drawn = sys.stderr.isatty() and call.reporting.log_format is LogFormat.TEXT
         self._progress = call.reporting.watch() if is_drawn else SilentProgress()

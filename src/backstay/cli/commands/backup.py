@@ -76,8 +76,8 @@ class _NewBackup:
 
     @property
     def warnings(self) -> list[Finding]:
-        """The warnings to report. History breaks (evidence of data loss) are included only if this backup detected a
-        new one, because earlier breaks have already been reported.
+        """The warnings to report. Warnings about data loss (history breaks) are included only if this backup detected a
+        new loss, because earlier ones have already been reported.
         """
         return [
             finding
@@ -247,8 +247,10 @@ def _back_up_to_one(call: RepositoryCall, request: BackupRequest, tags: tuple[st
 
 
 def _with_repository(call: RepositoryCall) -> RepositoryCall:
-    """Return `call` bound to the specified repository, or to the only repository in backstay.toml. Raise `Usage` if
-    there is no single repository or the destination stores plain files.
+    """Return the command context for the repository to back up to. This is the repository that the user specified, or
+    else the only one in backstay.toml.
+
+    Raise `Usage` if no single repository can be selected, or if the destination stores plain files.
     """
     if call.location:
         return _call_for(call, call.name)

@@ -96,8 +96,8 @@ def command(call: RepositoryCall, *, target: str, switch: bool) -> int:
         if move is not None:
             job = Switch(move, source, destination, target_access, call.reporting, progress)
             return _switch(call, move, job, source, target_access)
-        # Register the destination as a replica in this host's state before writing anything to it. Otherwise, an
-        # unfinished copy would look like a repository that has been rolled back.
+        # Before writing to the destination, record in this host's local state that it is a replica. Otherwise, the
+        # backups missing from an unfinished copy would be mistaken for a rollback of the repository.
         state = StateOfCopy(call.state(source).original, destination.location)
         report = copy_repository(
             source, destination, progress=progress, begin=lambda: state.pin(source.description.root)
@@ -113,15 +113,17 @@ def command(call: RepositoryCall, *, target: str, switch: bool) -> int:
 
 
 def _check_first_copy(call: RepositoryCall, source: Repository, location: str, destination: BlobStore) -> None:
-    """Raise `Usage` if copying to an empty `destination` would result in a cluster backing up to two repositories with
-    the same ID. This can happen because a copied repository keeps the ID of its source.
+    """Prevent a cluster from backing up to two repositories that have the same ID.
+
+    A copied repository keeps the ID of its source. Raise `Usage` if `destination` is empty and copying to it would give
+    two of the cluster's repositories the same ID.
     """
     configuration = call.access.find_configuration()
     target = call.access.storage_name(location)
     if configuration is None or not target or any(destination.list(object_names.TRUST)):
         return
-    # Also match by repository ID, because the source may be a replica or the former location of a configured
-    # repository.
+    # Find the source in backstay.toml by its repository ID as well as its location. The source may be a replica or a
+    # former location of a configured repository, in which case only the ID matches.
     for name in (
         call.access.storage_name(call.location),
         *_names_with_id(source.id, configuration, call.access, target),
@@ -213,8 +215,8 @@ def _switch_text(move: Move, report: SwitchReport, access: Access) -> str:
 
 
 def _lock(source: Repository, report: CopyReport, entry: Named | None, now: datetime) -> tuple[Finding, ...]:
-    """Lock the copied backups in the same way as the originals. If the repository's `entry` in backstay.toml requires
-    object locks, apply those too. Return findings for any failures.
+    """Give the copied backups the same object locks as the originals. If backstay.toml requires locks for this
+    repository (`entry`), also apply the locks that its retention policy requires. Return findings for any failures.
     """
     unlocked = lock_copy(source, report.target, now)
     if entry is not None and entry.entry.lock:
@@ -223,7 +225,9 @@ def _lock(source: Repository, report: CopyReport, entry: Named | None, now: date
 
 
 def _warn_of_locks(call: RepositoryCall, unlocked: Sequence[Finding], entry: Named | None) -> bool:
-    """Warn about object locks that could not be set. Return True if there are any and `entry` requires locks."""
+    """Warn about object locks that could not be set. Return True if a lock failed and the repository's configuration
+    (`entry`) requires locks.
+    """
     for finding in unlocked:
         call.reporting.warn(
             f"the copied backups are not locked against deletion: {finding.evidence}", code=finding.code

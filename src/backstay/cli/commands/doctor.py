@@ -221,8 +221,8 @@ def command(
         with outliving_the_terminal(), call.progress() as progress:
             outcome = plan.carry_out(job.executor(facts, progress))
             facts, diagnosis = job.examine(progress)
-    # Adapt the suggested command to this shell's environment only if doctor examined the local host. Otherwise, the
-    # user will run the command on another machine.
+    # Adapt the suggested command to the user's current shell, but only if doctor examined the local host. Otherwise,
+    # the command will be run on a different machine.
     if host.root == Path("/"):
         diagnosis = replace(diagnosis, next_command=as_typed(diagnosis.next_command, environment))
     call.show(

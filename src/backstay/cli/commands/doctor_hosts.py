@@ -205,8 +205,8 @@ def _problem(row: HostDiagnosis, diagnosis: ClusterDiagnosis) -> str:
         return row.cause
     if diagnosis.cause != NONE:
         return NONE
-    # Skip warnings about stalls. If this host itself had stalled, the stall would already have been returned above as
-    # the root cause.
+    # Skip warnings about etcd stalls. They do not indicate a problem on this host, because a stall on this host would
+    # already have been returned above as the root cause.
     left_out = {kind.code for kind in stalls.KINDS.values()}
     warning = main_warning(finding for finding in row.findings if finding.code not in left_out)
     return warning.code if warning is not None else NONE

@@ -178,10 +178,10 @@ def _drill_repository(
     progress: Progress,
 ) -> tuple[DrillReport, str, tuple[Finding, ...]]:
     """Verify a backup, run a restore test on it and store the signed result. Return the report, a description of the
-    backup and the warnings from its health assessment.
+    backup and any warnings about its health.
 
-    If verification fails, the restore test is skipped and the report records the failure. If none of the given private
-    keys can decrypt the backup, raise `KeyUnavailable` instead of reporting a failure, because the backup may be valid.
+    If verification fails, the restore test is skipped and the report records the failure. A missing private key is not
+    reported as a failure, because the backup may be valid. `KeyUnavailable` is raised instead.
     """
     reports: list[DrillReport] = []
 

@@ -182,8 +182,8 @@ def list_holds(call: RepositoryCall, *, ended: bool) -> None:
 def _read_holds(
     copies: AllCopies, is_wanted: Callable[[Hold], bool], *, with_backups: bool = True
 ) -> tuple[list[Backup], list[SharedHold]]:
-    """Return the backups and the holds that match `is_wanted`. Unlike `AllCopies.backups`, this works even if a backup
-    listing is corrupt.
+    """Return the backups, together with the holds selected by `is_wanted`. Unlike `AllCopies.backups`, this does not
+    fail if a repository's list of backups is corrupt.
     """
     read = copies.read(lambda place: (place.copies() if with_backups else [], place.holds()))
     backups = copies.match(listed for listed, _ in read.values())
@@ -283,8 +283,10 @@ def _accept_loss(call: RepositoryCall, cluster: str, at: datetime | None, reason
 
 
 def _read_statuses(call: RepositoryCall, cluster: str) -> tuple[list[ClusterStatus], Access]:
-    """Return the status of each cluster in REPO or backstay.toml, and the settings for accessing the repositories. For
-    a cluster in backstay.toml, the status covers all of its repositories.
+    """Return the backup status of each cluster, and the settings for accessing the repositories.
+
+    The clusters are taken from the REPO argument or from backstay.toml. If a cluster is defined in backstay.toml, its
+    status covers all of its repositories.
     """
     named = with_entry_of(call.location, call.access).named if call.location else None
     if call.location and named is None:
@@ -368,8 +370,10 @@ def _end_holds(
 
 
 def _release_backup(call: RepositoryCall, copies: AllCopies, backup: Backup, reason: str) -> None:
-    """Allow a backup to expire that is being kept only because no later backup has been compared with it to check for
-    data loss. Raise `Usage` if the backup is being kept for any other reason.
+    """Allow a backup to expire without the usual check for data loss.
+
+    A backup is normally kept until a later backup has been compared with it. Raise `Usage` if this backup is being kept
+    for any other reason.
     """
     refusals = copies.run_on([backup], lambda place, own: _why_not_released(place, own[0], call.now()))
     waiting = only_copies([backup], lambda copy: copy.place in refusals and refusals[copy.place] is None)

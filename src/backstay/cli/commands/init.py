@@ -198,10 +198,11 @@ def _check_key_files(files: Mapping[str, Path | None]) -> None:
 def _with_existing_keys(
     options: InitOptions, call: RepositoryCall, root_key: Path | None, *, has_label: bool
 ) -> InitOptions:
-    """Choose the recipients of a new repository from the keys that already exist:
-    * Add the key that backstay.toml configures for this repository.
-    * If the user did not specify a recipient, also add the keys from --identity.
-    * If there are still no keys, reuse the keys of the existing setup.
+    """Choose which existing keys will be able to decrypt a new repository.
+
+    The key that backstay.toml configures for this repository is always included if it exists. The keys from --identity
+    are included unless the user specified a recipient. If this leaves no keys, the keys of the existing setup are
+    reused.
     """
     named = call.access.named
     has_recipients = bool(options.recipients or options.passphrase)

@@ -139,8 +139,8 @@ def _read(call: RepositoryCall, copies: AllCopies, cluster: str, state: State, p
 
 
 def _keeps_changes(copies: AllCopies, name: str, points: Sequence[Manifest]) -> bool:
-    """Check whether the change archive is written by a scheduled timer. Each timer run adds a file, which makes the
-    archive slow to read. `list` therefore shows such an archive only with --archive.
+    """Check whether the change archive is written by a scheduled timer. Such an archive is slow to read because each
+    timer run adds a file, so `list` shows it only with --archive.
     """
     clusters = [copies.configured_cluster(name, cluster) for cluster in {point.cluster for point in points}]
     return all(cluster is not None and cluster.tier.changes is not None for cluster in clusters)

@@ -91,8 +91,10 @@ def init(call: Call, *, directory: Path, hosts: str, days: int, ca_days: int, ke
 
 
 def _address_flags(hosts: tuple[str, ...]) -> TlsFiles:
-    """Return the URL flags for a server on the first of `hosts` that is not a wildcard, or on localhost if there is
-    none. The server listens on all interfaces unless that host is a loopback address.
+    """Return the URL flags for the server and its clients.
+
+    The URLs use the first name in `hosts` that is not a wildcard, or localhost if there is none. The server listens on
+    all interfaces unless that name is a loopback address.
     """
     name = next((host.strip() for host in hosts if "*" not in host), "localhost")
     host = f"[{name}]" if ":" in name else name

@@ -151,8 +151,8 @@ def add(
 
 
 def _was_removed(repository: Repository, recipient: TrustedRecipient) -> bool:
-    """Check whether this recipient was removed from the repository earlier. If so, its key slots (its encrypted copies
-    of the daily keys) have normally been deleted, although older manifests still list them.
+    """Check whether this recipient was previously removed from the repository. Removal normally deletes the recipient's
+    encrypted copies of the daily keys (key slots), but older manifests still refer to them.
     """
     former = {one.id for trust in repository.trust_history for one in trust.recipients}
     return recipient.id in former - {one.id for one in repository.trust.recipients}
@@ -163,8 +163,8 @@ def _add(
 ) -> KeyCommandResult:
     opened = place.repository
     label = recipient.label
-    # Without REPO, adding an existing recipient is not an error, because the user may rerun the command to update a
-    # repository that was unavailable the first time.
+    # If the user did not specify a repository, accept a recipient that already exists. The user may be rerunning the
+    # command to update another repository that was unavailable the first time.
     is_repeated = recipient in opened.trust.recipients and not call.location
     if not is_repeated and any(one.public == recipient.public or one.label == label for one in opened.trust.recipients):
         raise errors.Usage(
@@ -188,8 +188,8 @@ def _add(
     failed = 0
     if not call.dry_run:
         require_answer(recipient, opened.services, os.urandom)
-        # Write the new recipient's key slots before the trust document, so that the document does not list a recipient
-        # whose slots have yet to be written. If the document cannot be written, the extra slots are harmless.
+        # Encrypt the data keys to the new recipient before adding it to the list of trusted keys, so that the recipient
+        # is not listed before it has access. If the list cannot be written, the extra encrypted keys are harmless.
         with call.progress() as progress:
             done = rewrap(opened, plan, progress)
         count = done.added

@@ -101,8 +101,8 @@ def command(call: RepositoryCall, *, names: tuple[str, ...], root_key: tuple[Pat
 def _report_other_repositories(
     plan: ReplacementPlan, kits: Kits, replaced: Sequence[str], directory: Path, call: RepositoryCall
 ) -> None:
-    """Add the updated repositories to the new recovery kit. Report any repositories that are listed in the old kit but
-    not yet in the new one.
+    """Add the locations of the updated repositories to the new recovery kit. Report any other repositories in the old
+    kit, because their keys still have to be replaced.
     """
     file = next((key.file for key in plan.keys if key.kit is not None), None)
     if file is None:
@@ -171,8 +171,8 @@ def _result_text(plan: ReplacementPlan, results: Mapping[str, Replaced], *, is_c
         parts.append(keys_advice(away))
     hosts = sorted({host for result in results.values() for host in result.hosts})
     if plan.new_kit is not None and len(hosts) > 1:
-        # Each host should read the updated repositories soon. Until it has, it would not notice if an attacker used the
-        # old recovery kit to restore the old lists of trusted keys.
+        # Suggest a command that makes every host read the updated repositories. A host that has not seen the new keys
+        # would not notice if an attacker used the old recovery kit to reinstate the old ones.
         note = "informs each host of the new kit"
         parts.append(f"Next:\n  {suggest(OWN, 'backstay status --hosts {}', ','.join(hosts), note=note)}")
     return "\n\n".join(parts)

@@ -110,9 +110,10 @@ def _test(call: RepositoryCall, opened: Repository, access: Access, root_key: Pa
 
 
 def _remember_piped_copies(proof: KeyProof, opened: Repository, access: Access) -> None:
-    """Record which pasted or piped private keys passed the test. Supplying a key in this way shows that a copy of it
-    exists outside this host. That is not true if standard input is redirected from one of this host's key files, so
-    nothing is recorded in that case.
+    """Record which private keys passed the test after being pasted or piped in, because this shows that a copy of the
+    key exists outside this host.
+
+    Nothing is recorded if standard input is redirected from one of this host's own key files.
     """
     custody = KeyCustody(access.state_directory)
     piped = [
@@ -180,8 +181,8 @@ def _foreign_files(repository: Repository, access: Access) -> list[str]:
 
 
 def _signing_key(repository: Repository, access: Access, root_key: Path | None) -> SigningKey | None:
-    """Return the key with which to sign the test result. This is the host's signing key if the repository trusts it.
-    Otherwise, it is the repository's root key, or None if the user did not provide that key.
+    """Return the key with which to sign the test result. Use the host's signing key if the repository trusts it, and
+    otherwise the repository's root key. Return None if neither is available.
 
     A result signed with the root key therefore shows that the test ran on a machine that is not a trusted backup host.
     """

@@ -93,8 +93,9 @@ def _not_one_host(count: int, wanted: str, known: Iterable[str]) -> errors.Backs
 
 
 def _signed_backups(place: RepositoryPlace) -> list[Manifest]:
-    """Return the backup manifests in a repository, including those from hosts that are already revoked. They are needed
-    because the user may rerun the command to update a repository that was unavailable the first time.
+    """Return the backup manifests in a repository, including those signed by hosts that are already revoked. The user
+    may be rerunning the command because another repository was unavailable the first time, and the backup that they
+    specify must still be found.
     """
     manifests = (one for lineage in place.catalogue.lineages for one in (*lineage.manifests, *lineage.ignored))
     return [manifest for manifest in manifests if manifest.kind == BACKUP]
@@ -109,9 +110,11 @@ def _find(copies: AllCopies, ids: Sequence[str]) -> list[Manifest]:
 
 
 def _id_in(place: RepositoryPlace, backup: Manifest, writer: str) -> str:
-    """Return the ID that `backup` has in the repository `place`. This backup is the first one that is suspect. Raise
-    `PointNotFound` if the repository does not contain it, because it is then unknown which backups in that repository
-    are suspect.
+    """Return the ID under which the repository `place` stores `backup`, which is the first backup that the revocation
+    invalidates.
+
+    Raise `PointNotFound` if the repository does not contain that backup, because it is then unknown which of its
+    backups to invalidate.
     """
     for own in _signed_backups(place):
         if (own.cluster, own.time) == (backup.cluster, backup.time):

@@ -1,12 +1,12 @@
-"""Handles the first argument of commands that read a backup. If a backstay.toml exists, the argument can be omitted or
-be a backup ID from `list`.
+"""Handles the first argument of commands that read a backup. If a backstay.toml exists, the user can omit the argument
+or pass a backup ID from `backstay list`.
 
     show ID                 ->  show REPO --at ID
     restore --to a.db       ->  restore REPO --to a.db
     kube get pods           ->  kube get REPO pods
 
-Each argument class completes the command line before click parses it, so commands receive the repository as if the user
-had specified it.
+The argument classes insert the repository into the command line before click parses it, so commands receive it as if
+the user had specified it.
 """
 
 import os
@@ -59,8 +59,8 @@ _FILE_SUFFIX = re.compile(r"\.(?:db|snap|snapshot|etcd|bak|backup|age|gz|tgz|zst
 
 
 class AskedState(NamedTuple):
-    """The restore point that a command asks for, as arguments for `Sources.of_all_copies`. If the user passes `--at`,
-    it overrides the `at` field.
+    """The restore point that a command needs, which is passed to `Sources.of_all_copies` to select a repository. The
+    `at` field is only a default, and the user's `--at` option overrides it.
     """
 
     at: str
@@ -68,8 +68,8 @@ class AskedState(NamedTuple):
 
 
 class RepositoryArgument(CompletedArgument):
-    """The REPO argument. If `takes_first` is true, the argument defaults to the first repository, even if some clusters
-    are not backed up there.
+    """The REPO argument. If `takes_first` is true, an omitted argument defaults to the first configured repository,
+    even if that repository does not store the backups of every cluster.
     """
 
     def __init__(self, *args: Any, takes_first: bool = False, **attributes: Any) -> None:
@@ -115,8 +115,8 @@ class CopiesArgument(CompletedArgument):
             return words
         others = (other for other in ctx.command.params if other is not self)
         following = sum(isinstance(other, click.Argument) and other.required for other in others)
-        # An argument can be a directory only if enough arguments remain for the required ones. For example, `cp2` in
-        # `revoke cp2` is a host even if a directory with that name exists.
+        # Treat the first argument as a repository directory only if the required arguments can be filled without it.
+        # For example, `cp2` in `revoke cp2` is the required host name, even if a directory with that name exists.
         may_be_directory = len(arguments) > following
         if arguments and ("/" in arguments[0] or (may_be_directory and os.path.isdir(arguments[0]))):
             return words
@@ -128,12 +128,14 @@ class CopiesArgument(CompletedArgument):
 class SourceArgument(CompletedArgument):
     """The SOURCE argument, which may be omitted if a backstay.toml exists.
 
-    * `before_type`: SOURCE is followed by a Kubernetes resource type, so a type in first position means that SOURCE was
-      omitted.
-    * `before_command`: the words after `--` are a command and are never treated as SOURCE.
-    * `before_text`: a single argument may be the search text, in which case SOURCE was omitted.
-    * `with_archive`: the command searches the history itself, so it cannot fall back to older data if a decryption key
-      is missing.
+    Three options describe what follows SOURCE, so that its omission can be detected:
+
+    * `before_type`: a Kubernetes resource type. If the first argument is a type, SOURCE was omitted.
+    * `before_command`: a command to run. The words after `--` are never treated as SOURCE.
+    * `before_text`: a search text. If there is only one argument, it may be that text rather than SOURCE.
+
+    Set `with_archive` if the command searches the revision history itself. Such a command cannot fall back to older
+    data if a decryption key is missing.
     """
 
     def __init__(
@@ -163,8 +165,8 @@ class SourceArgument(CompletedArgument):
             ctx.meta[ASKED_STATE] = AskedState(arguments[0], accepts_older=False)
             if not cluster:
                 return words
-            # --cluster determines which repository contains `latest`, but it is ignored when the source is opened
-            # later. The repository must therefore be selected now.
+            # Resolve `latest` to a repository now, because the choice depends on --cluster and the code that later
+            # opens the source ignores that option.
             named = repository_of(arguments[0], _repositories(ctx, words), _access(ctx, words), cluster)
             place = words.index(arguments[0])
             return [*words[:place], f"{name_as_source(named)}@{arguments[0]}", *words[place + 1 :]]
@@ -181,8 +183,8 @@ class SourceArgument(CompletedArgument):
         return [name, *words]
 
     def _is_left_out(self, ctx: click.Context, arguments: list[str], words: list[Word]) -> bool:
-        """Check whether the user appears to have omitted the SOURCE argument. The result is not final: the caller must
-        still check whether the first argument is the name of a repository in backstay.toml.
+        """Check whether the user appears to have omitted the SOURCE argument. The caller must still check that the
+        first argument is not the name of a repository in backstay.toml.
         """
         if os.path.lexists(arguments[0]):
             return False
@@ -241,11 +243,10 @@ def is_type(word: str) -> bool:
 def begins_with_custom_type(
     ctx: click.Context, arguments: Sequence[str], places: Callable[[], Collection[str]]
 ) -> bool:
-    """Check whether the first argument must be a custom resource type or TYPE/NAME rather than a source. `places`
-    returns the repository names in backstay.toml.
+    """Guess whether the first argument is a custom resource type (or TYPE/NAME) rather than a source.
 
-    The resource types are unknown until the source is opened. The check therefore works by elimination, and rejects
-    anything that looks like a source.
+    Custom resource types are not known until the source is opened, so an argument is taken as a type only if it does
+    not look like a source. `places` returns the repository names in backstay.toml.
     """
     word = arguments[0]
     found = _CUSTOM_TYPE.fullmatch(word)

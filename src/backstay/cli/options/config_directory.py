@@ -1,5 +1,5 @@
-"""Supports `--config DIR` for commands that read a single configuration. The cluster or repository on the command line
-selects the file.
+"""Supports `--config DIR` for commands that read only one configuration file. The file is chosen from the directory by
+the cluster or repository name on the command line.
 """
 
 from pathlib import Path

@@ -37,9 +37,7 @@ hosts_option = click.option(
 
 
 def refuse_other_options(allowed: Collection[str], way: str = "--hosts") -> None:
-    """Raise `Usage` if the user specified an option that has no effect in this mode. `way` is the option that selects
-    the mode, such as `--hosts`.
-    """
+    """Raise `Usage` if the user specified an option that cannot be combined with the option named in `way`, such as `--hosts`."""
     context = click.get_current_context()
     for parameter in context.command.params:
         is_typed = context.get_parameter_source(parameter.name or "") is ParameterSource.COMMANDLINE
@@ -63,7 +61,9 @@ def administrator_of(call: Call) -> str:
 
 
 def caller_of(call: Call, progress: Progress) -> Caller:
-    """Return the local callbacks for remote sessions. The sudo password is requested once, and again only if a host rejects it."""
+    """Return the callbacks through which remote sessions interact with the local user. The user is prompted for the
+    sudo password once, and is prompted again only if a host rejects it.
+    """
     passwords: list[str] = []
     showing = threading.Lock()
 

@@ -1,12 +1,14 @@
-"""Groups related options into a `Family`, so that a command function receives one object instead of the individual
+"""Combines related options into a group (`Family`), so that a command function receives one object instead of many
 options.
 
     @repository_options      # adds --identity and others, from which `given_access` builds `access`
     def command(*, access: Access, ...)
 
-A family's `make` function builds the object. Its parameters are matched by name to options, arguments or objects added
-by an outer decorator. `Command.invoke` calls `made` before calling the command function. Options that are used only by
-a family are not passed to the command function.
+Each group has a `make` function that builds the object. The parameters of that function are filled by name from the
+command's options and arguments, or from the objects of outer decorators.
+
+`Command.invoke` builds these objects by calling `made()`, and then calls the command function. Options that only a
+group uses are not passed to the command function.
 """
 
 import inspect
@@ -68,7 +70,7 @@ def _parameters(function: Callable[..., Any]) -> list[str]:
 
 
 TYPED = "backstay.typed"
-"""The `click.Context.meta` key for a command's raw option values, before they are combined into option groups (see `made`)."""
+"""The key in `click.Context.meta` that holds a command's raw option values, before they are combined into option groups."""
 FLAGS = "backstay.flags"
 """The `click.Context.meta` key for the values of options that may appear before or after the command name."""
 

@@ -1,11 +1,13 @@
 """Options for opening a compressed or encrypted snapshot.
 
-* `@unpacking_options` adds --identity, --adopt-log and --source-wal-dir, and passes `unpacking: Unpacking`.
-  BACKSTAY_IDENTITY may also specify a key file or contain the key itself.
+* `@unpacking_options` adds --identity, --adopt-log and --source-wal-dir, and passes them to the command as its
+  `unpacking` argument. The private key can also be set in BACKSTAY_IDENTITY, either as a file path or as the key
+  itself.
 * `@adopt_log_option` adds only --adopt-log, for commands that use `repository_options`.
 * `@downloading("file")` converts a path or bucket URL to a local `Path`. It must be placed directly above the function.
 
-Commands that can also open a repository use `Access.unpacking`, which reads the same --identity option.
+Commands that can also open a repository get these settings from `Access.unpacking`, which reads the same --identity
+option.
 """
 
 import functools
@@ -83,11 +85,11 @@ def _unpacking(*, identity: tuple[str, ...], adopt_log: bool, source_wal_dir: Pa
 
 
 def downloading(*names: str, chooses: bool = False) -> Callable[[CommandBody], CommandBody]:
-    """Return a decorator that converts the parameters in `names` to local paths. A snapshot in a bucket is downloaded
-    and kept until the command finishes.
+    """Return a decorator that converts a command's snapshot parameters, listed in `names`, to local paths. A snapshot
+    in a bucket is downloaded and kept until the command finishes.
 
-    If `chooses` is true, a parameter may also be a directory of snapshots, and the latest valid snapshot in it is used.
-    The command must then have an `unpacking` argument.
+    Set `chooses` to also accept a directory, from which the latest valid snapshot is selected. This requires the
+    command to have an `unpacking` argument.
     """
 
     def decorate(function: CommandBody) -> CommandBody:
@@ -119,6 +121,8 @@ def _local(text: str, values: Mapping[str, Any]) -> AbstractContextManager[Path]
 
 
 def report_opening_findings(store: OpenedStore, reporting: Reporting) -> None:
-    """Print WAL problems found while opening a data directory as warnings, for commands whose output does not include findings."""
+    """Print a warning for each WAL problem that was found while opening a data directory. This is for commands that
+    would not otherwise show these problems.
+    """
     for finding in store.findings:
         reporting.warn(finding.sentence, code=finding.code)

@@ -4,10 +4,13 @@
     def tidy(call: RepositoryCall) -> None:
         with call.opened() as repository: ...
 
-* `@at_option` passes `at`, the requested backup, which `repository.points.selection` resolves.
-* `@cluster_option` passes `cluster`, which is empty for all clusters.
-* `@kits_option` passes `root_key`, the recovery kit files for `RepositoryCall.change_trust`.
-* `@repository_options` passes `access`, for commands that accept other sources as well as repositories.
+Each of these decorators passes one argument to the command function:
+
+* `@at_option`: `at` specifies the backup to use. It is resolved by `repository.points.selection`.
+* `@cluster_option`: `cluster` is the cluster name, or is empty to select all clusters.
+* `@kits_option`: `root_key` lists the recovery kit files, which `RepositoryCall.change_trust` needs.
+* `@repository_options`: `access` holds the settings for opening a repository. Use it for commands that also accept
+  other kinds of source.
 """
 
 import functools
@@ -78,8 +81,9 @@ class RepositoryCall(Call):
     def opened(self, *, writes: bool = False, accepts_remains: bool = False) -> AbstractContextManager[Repository]:
         """Open the repository for this command.
 
-        A command with a --dry-run option gets write access, except in a dry run. Other commands get read-only access,
-        so they must set `writes` if they store their result in the repository.
+        Commands that modify the repository have a --dry-run option, and get write access unless that option is used.
+        Other commands get read-only access by default, and must set `writes` if they store their result in the
+        repository.
         """
         if self.is_change and not accepts_remains:
             return self._opened_for_change()
@@ -114,8 +118,8 @@ class RepositoryCall(Call):
         return choice
 
     def all_copies(self, cluster: str = "") -> AllCopies:
-        """Return all backup destinations in backstay.toml, or only the one that the user specified. As in `opened`,
-        they are read-only in a dry run and for commands that do not have a --dry-run option.
+        """Return the backup destination that the user specified, or otherwise all destinations in backstay.toml. They
+        are writable only if the command modifies repositories and this is not a dry run.
         """
         return AllCopies(self.location, self.access, self.reporting, cluster=cluster, may_write=self.is_change)
 
@@ -139,8 +143,8 @@ class RepositoryCall(Call):
         return copies.run_in_repositories(with_kit)
 
     def note_other_copies(self) -> None:
-        """List the other repositories in backstay.toml, which were not changed. Commands that revoke access call this
-        if the user specified a single repository.
+        """Remind the user that the command did not change the other repositories in backstay.toml. This is used when
+        access is revoked in only one repository.
         """
         if (named := self.access.named) is None:
             return
@@ -175,12 +179,12 @@ class RepositoryCall(Call):
 def repository_command(
     *, examples: str, changes: bool = False, asks: bool = False, reads_backup: bool = False
 ) -> Callable[[CommandBody], Command]:
-    """Return a decorator like `own_command` for a command that operates on a repository. The function's first parameter
-    is `call: RepositoryCall`.
+    """Return a decorator that defines a command that operates on a repository, similar to `own_command`. The decorated
+    function receives a `RepositoryCall` as its first parameter, `call`.
 
-    A REPO argument is added in first position unless the function already has a `repository` argument. REPO is optional
-    in two cases: if `reads_backup` is set, or if the command is read-only and has no other arguments. It then defaults
-    to a repository in backstay.toml.
+    The command gets REPO as its first argument, unless the function already declares a `repository` argument. The user
+    can omit REPO if `reads_backup` is set, or if the command is read-only and has no other arguments. A repository from
+    backstay.toml is then used.
     """
 
     def decorate(function: CommandBody) -> Command:

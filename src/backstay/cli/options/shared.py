@@ -199,10 +199,10 @@ def chosen_files(config: str) -> list[Path]:
 
 
 def given_time(text: str, option: str, *, is_end: bool = False) -> datetime:
-    """Parse a time given on the command line. A day, hour or minute resolves to its start, except that a day resolves
-    to its end if `is_end` is set.
+    """Parse a time given on the command line, raising `Usage` if it is invalid.
 
-    Raise `Usage` if the time is invalid.
+    A partial time, such as a date or an hour, means the start of that period. If `is_end` is set, a date means the end
+    of that day instead.
     """
     try:
         span = read_time(text)

@@ -72,8 +72,10 @@ def _sources(
 
 
 def implied_source(sources: Sources, reporting: Reporting, option: str, at: str) -> tuple[str, Sources]:
-    """Choose a repository when the user has omitted `option`. Return the repository with the best restore point for
-    `at`, and the updated source settings. Raise `click.UsageError` if there is no backstay.toml.
+    """Select a repository from backstay.toml when the user has omitted the option that specifies the source.
+
+    Return the repository that has the best restore point for `at`, together with the updated source settings. If no
+    repository is configured, raise `click.UsageError` to report `option` as missing.
     """
     access = sources.access
     if not (repositories := configured_repositories(access.config, access.environment)):

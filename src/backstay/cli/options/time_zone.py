@@ -19,7 +19,9 @@ _STATES = frozenset(("--at", "--at-a", "--at-b", "point", "points", "backup", "b
 _SOURCES = frozenset(
     ("--from", "--to", "--missing-in", "source", "repository", "file", "argument", "first", "second", "damaged")
 )
-"""The options and arguments whose value may be SOURCE@TIME, unless the command uses them as an output path."""
+"""The options and arguments that accept a value of the form SOURCE@TIME. Some commands use the same names for output
+paths, which do not contain a time.
+"""
 _SECRETS = ("--password", "--auth-jwt-token")
 _PASSWORD_IN_URL = re.compile(r"(?<=://)[^/@:]*:[^/@]*@")
 
@@ -33,7 +35,9 @@ def require_zones(ctx: click.Context, words: Sequence[Word], written: Sequence[s
 
 
 def _possible_times(ctx: click.Context, written: Sequence[str]) -> Iterator[tuple[str, str]]:
-    """Yield each argument value that may select a restore point by time, together with the part that would be the time."""
+    """Yield a (value, time) pair for each command-line value that may select a restore point by time. For SOURCE@TIME,
+    the time is the text after the last `@`.
+    """
     for parameter in ctx.command.params:
         given = ctx.params.get(parameter.name or "")
         values = [str(value) for value in (given if isinstance(given, tuple) else [given]) if value]

@@ -1,4 +1,6 @@
-"""Formats the periods that the change archive covers, or that a plan would remove from it, as structured data or a table."""
+"""Formats time ranges of the change archive as a table or structured data. These are either the ranges that the archive
+covers or the ranges that are about to be removed.
+"""
 
 from collections.abc import Sequence
 

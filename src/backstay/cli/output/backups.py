@@ -33,7 +33,9 @@ _LEVEL_WORDS = {
 
 
 type Verified = tuple[Fact, PointFact] | None
-"""A stored verification record and the result that it contains for one backup. None if the backup has never been verified."""
+"""A backup's verification result, as a pair of the stored verification record and the entry for this backup in that
+record. None if the backup has never been verified.
+"""
 
 
 def point_plain(
@@ -95,8 +97,8 @@ def level_text(level: str) -> str:
 
 
 def verified_cell(verified: Verified, *, has_failed: bool, with_day: bool = False) -> Cell:
-    """Return a table cell showing a backup's highest verification level. If a later verification failed, a terminal
-    shows the failure instead so that the earlier success does not hide it.
+    """Return a table cell with the highest verification level that a backup has reached. If a later verification
+    failed, the cell shows `FAILED` on a terminal, so that the earlier success does not hide the failure.
     """
     if verified is None:
         return Cell("never", "FAILED" if has_failed else "not yet")
@@ -155,7 +157,9 @@ def point_rows(manifest: Manifest, facts: PointFacts | None, tags: Sequence[str]
 
 
 def state_time(state: State) -> datetime | None:
-    """Return the time of a restore point, or the latest known time before it. Return None if neither was recorded."""
+    """Return the time of a restore point. If its exact time was not recorded, return the closest earlier time that is
+    known, or None.
+    """
     return state.time or state.since or (state.point.time if state.revision is None else None)
 
 
@@ -242,8 +246,8 @@ _SOURCES = {
 
 
 def _source_text(source: Mapping[str, str], *, in_full: bool = True) -> str:
-    """Describe the source from which a backup was taken. Any additional metadata, such as the encryption keys that the
-    backup requires, is appended by name.
+    """Describe the source from which a backup was taken. Any other metadata, such as the encryption keys that the
+    backup requires, is appended as name-value pairs.
     """
     template = _SOURCES.get(source.get("kind", ""), "")
     used = {"kind", *(name for _, name, _, _ in Formatter().parse(template) if name)}

@@ -57,11 +57,10 @@ class KeyCommandResult(NamedTuple):
 
 
 def show_outcomes(call: RepositoryCall, copies: AllCopies, outcomes: Mapping[str, KeyCommandResult]) -> ExitStatus:
-    """Print the result for the specified repository, or for each repository if none was specified. Return the exit
-    status.
+    """Print a command's result for each repository, and return the exit status.
 
-    If no repository was specified, the JSON output has the first repository's fields at the top level and all results
-    under `repositories`.
+    If the user did not specify a repository, the JSON output lists all results under `repositories` and repeats the
+    first result at the top level.
     """
     first = next(iter(outcomes.values()))
     if call.location:
@@ -81,10 +80,11 @@ def _under_name(name: str, text: str) -> str:
 
 
 def show_of_first(call: Call, copies: AllCopies, data: object, table: Callable[[], str]) -> None:
-    """Print a listing of several destinations. The machine-readable output (`data`) covers only the first destination,
-    because scripts depend on that.
+    """Print a listing of several backup destinations. The machine-readable output (`data`) contains only the first
+    destination, for compatibility with scripts.
 
-    If the first destination could not be read, raise its error. Failures in the others are reported as warnings.
+    Raise an error if the first destination could not be read. If another destination could not be read, only print a
+    warning.
     """
     failure = copies.failures.get(copies.names[0])
     if failure is None or call.output is Format.TABLE:

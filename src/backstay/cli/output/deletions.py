@@ -15,8 +15,10 @@ lazy from backstay.cli.output.json_yaml import Plain
 
 
 def deletions_text(cluster: ClusterStatus, *, verbose: bool) -> str:
-    """Describe the largest deletions in a cluster, or all of them if `verbose` is set. Deletions that are reported as
-    events are omitted. The result is empty if there are no deletions and etcd was reachable.
+    """Describe the largest deletions of Kubernetes objects in a cluster, or all deletions if `verbose` is set.
+    Deletions that the cluster status already reports as events are not repeated.
+
+    The result is empty if there are no deletions and etcd was reachable.
     """
     if (summary := cluster.deletions) is None:
         return ""

@@ -113,8 +113,8 @@ def _advice_lines(
 
 
 def next_lines(command: str, sheet: FactSheet) -> list[str]:
-    """Return the NEXT line with the suggested command. Omit it if there is no command, or if the command would only
-    print a log that `sheet` already quotes.
+    """Return the `NEXT:` line, which shows the suggested command. The line is omitted if there is no command, or if the
+    command would only print a log that the table of readings (`sheet`) already quotes.
     """
     return [f"NEXT:  {command}"] if step_beside(sheet, command) else []
 
@@ -125,8 +125,8 @@ def _columns() -> int:
 
 
 def with_sheet(above: Sequence[str], sheet: FactSheet, below: Sequence[str], *, verbose: bool, taken: int = 0) -> str:
-    """Insert the fact sheet between `above` and `below`, shortening it to fit the remaining screen height. `taken` is
-    the number of lines used by other output.
+    """Insert `doctor`'s table of readings between the lines in `above` and `below`. Unless `verbose` is set, the table
+    is shortened so that the output fits on one screen. `taken` is the number of screen lines used by other output.
     """
     if not sheet.cells:
         return "\n".join((*above, *below))
@@ -137,15 +137,17 @@ def with_sheet(above: Sequence[str], sheet: FactSheet, below: Sequence[str], *, 
 
 
 def findings_text(findings: Sequence[Finding], explained: Collection[str]) -> str:
-    """Format all findings for --verbose. The remedy is omitted for findings that the root cause explains, because the
-    diagnosis already shows it.
+    """Format all findings for --verbose. Findings that result from the root cause are shown without a remedy, because
+    the diagnosis already gives the remedy.
     """
     return findings_table([replace(one, remedy="") if one.code in explained else one for one in findings])
 
 
 def link_lines(links: Sequence[LinkState], text: str) -> Iterator[str]:
-    """Yield a line for each failing layer in the request path from kubectl down to etcd's host, limited to the last
-    `_MOST_LINKS`. If only one layer is failing and `text` already describes the failure, yield nothing.
+    """Yield a line for each failing layer on the request path from kubectl down to etcd's host. Only the lowest
+    `_MOST_LINKS` failing layers are shown.
+
+    If a single layer is failing and `text` already describes that failure, the line is omitted.
     """
     broken = [one for one in links if one.state is State.BROKEN][-_MOST_LINKS:]
     if len(broken) == 1 and text and (broken[0].fact in text or broken[0].fact.endswith(text)):
@@ -172,8 +174,8 @@ def links_data(links: Sequence[LinkState]) -> list[Plain]:
 
 
 def accepted_text(codes: Collection[str], accepted: Sequence[Finding], shown: Sequence[Finding]) -> str:
-    """Format one line for each suppressed warning (`accepted`). Suppressed codes in `codes` that did not occur in this
-    run are listed too, as not currently detected.
+    """Format one line for each warning that the user has suppressed. `codes` lists the suppressed warning codes, and a
+    code that did not occur in this run is shown as "not currently detected".
     """
     absent = acceptable(codes) - {finding.code for finding in (*accepted, *shown)}
     lines = [f"{finding.sentence} [{finding.code}]" for finding in accepted]
@@ -207,8 +209,10 @@ def warning_text(warning: Finding) -> str:
 
 
 def background_lines(background: Background, *, has_sheet: bool) -> Iterator[str]:
-    """Yield the observed symptoms and recent events. Changed files and unreadable data are included unless the fact
-    sheet already shows them.
+    """Yield lines that describe the current symptoms and recent problems.
+
+    If the table of readings is not shown, also list the files that have changed since etcd started and any data that
+    `doctor` could not read.
     """
     yield from labelled("SEEN", background.seen, 4)
     yield from labelled("PAST", "; ".join(background.recent), 4)
@@ -305,8 +309,8 @@ def labelled(label: str, text: str, most_lines: int) -> Iterator[str]:
 
 
 def _other_findings(diagnosis: Diagnosis, shown: Finding | None) -> str:
-    """Summarise the findings that the diagnosis does not show. List the codes of up to three errors or warnings that
-    are unrelated to the root cause, and count the rest.
+    """Summarise the findings that the diagnosis does not show. Errors and warnings that are unrelated to the root cause
+    are listed by code, up to a maximum of three. The remaining findings are only counted.
     """
     others = [
         finding

@@ -19,11 +19,11 @@ _CUT = " ..."
 
 
 class _Detail(NamedTuple):
-    """The maximum number of lines for each kind of cell in the fact sheet: cells with a message, marked cells and
-    ordinary cells.
+    """A level of detail for `doctor`'s table of readings. It limits the number of lines in a cell, with separate limits
+    for quoted messages, highlighted values and normal values.
 
-    If `has_usual` is False, a row whose cells are stacked rather than side by side omits its ordinary cells. At least
-    one cell is always kept.
+    If `has_usual` is False, normal values are omitted from rows whose cells are stacked vertically. Each row keeps at
+    least one cell.
     """
 
     message: int
@@ -45,13 +45,15 @@ _DETAILS = (
     *(_Detail(message=_UNLIMITED, marked=lines, usual=1, has_usual=False) for lines in (3, 2, 1)),
     *(_Detail(message=lines, marked=1, usual=1, has_usual=False) for lines in (4, 3, 2)),
 )
-"""The detail levels to try, from most to least detailed. Quoted messages are truncated last because the error is at their end."""
+"""The levels of detail to try, from most to least detailed. Quoted messages are the last to be truncated, because the
+actual error is at the end of a message.
+"""
 _LEAST = _Detail(message=1, marked=1, usual=1, has_usual=False)
 _ALL = _Detail(message=_UNLIMITED, marked=_UNLIMITED, usual=_UNLIMITED)
 
 
 def sheet_lines(sheet: FactSheet, columns: int, most_lines: int | None) -> list[str]:
-    """Render the fact sheet in as much detail as fits in `most_lines`, or in full if `most_lines` is None."""
+    """Render `doctor`'s table of readings in as much detail as fits in `most_lines` lines, or in full if `most_lines` is None."""
     if most_lines is None:
         return list(_lines(sheet, columns, _ALL))
     for detail in _DETAILS:
@@ -106,8 +108,10 @@ def _line(label: str, text: str) -> str:
 
 
 def _side_by_side(cells: Sequence[Cell], members: Sequence[str], column: int, detail: _Detail) -> list[str]:
-    """Render a row with one column per member. Return an empty list if the row should be stacked instead. This is the
-    case if all members share the same long text, or if a cell would be truncated unnecessarily.
+    """Render a row with one column per member.
+
+    Return an empty list if the cells should be stacked vertically instead, either because all members have the same
+    long text or because the narrow columns would truncate text that should be shown.
     """
     if len({(one.text, one.is_marked) for one in cells}) == 1 and len(cells[0].text) > column - 3:
         return []

@@ -48,8 +48,8 @@ def show_verified(
 
 
 def show_listed(call: Call, folder: str, unpacking: Unpacking, cluster: str) -> None:
-    """Verify and list the snapshots in a directory, optionally only those of `cluster`. If the cluster name is unknown,
-    the error from `choose` is propagated.
+    """Verify and list the snapshots in a directory. If `cluster` is given, list only that cluster's snapshots, and
+    raise an error if the name is unknown.
     """
     with call.progress() as progress:
         found = survey([Path(folder)], replace(unpacking, progress=progress), call.now())

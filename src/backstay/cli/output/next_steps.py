@@ -14,10 +14,10 @@ from backstay.runtime import machine
 def next_commands(
     file: Path, cluster: str, variables: Sequence[str], *, needs_no_root: bool = False
 ) -> tuple[Command, ...]:
-    """Return the command that starts scheduled backups. This is `backstay deploy systemd`, or `backstay run` if systemd
-    is not running or `needs_no_root` is set.
+    """Return the command to suggest for starting scheduled backups. This is normally `backstay deploy systemd`. If
+    systemd is not running or `needs_no_root` is set, it is `backstay run`.
 
-    `variables` are the environment variables that the command needs from the current shell.
+    `variables` lists the environment variables that sudo must preserve for the command.
     """
     config = options("--config", [] if file in (Path(NAME), machine.system_configuration()) else [file])
     if needs_no_root:

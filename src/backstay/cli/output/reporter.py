@@ -43,8 +43,8 @@ class ProgressMode(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Reporting:
-    """Reports messages and progress according to --quiet, --log-format and --progress. `json_phases` is set by
-    `-o json` and switches stderr to JSON as well.
+    """Prints messages and progress according to --quiet, --log-format and --progress. With `-o json`, `json_phases` is
+    set so that stderr also uses JSON.
     """
 
     quiet: bool = False
@@ -56,7 +56,7 @@ class Reporting:
 
     @property
     def shows_rows(self) -> bool:
-        """Whether to print detail tables in addition to the summary, which is the case with -v or when output is redirected."""
+        """Whether to print detailed tables in addition to the summary. This is true if -v was given or if stdout is redirected."""
         return self.verbose or not sys.stdout.isatty()
 
     def note(self, message: str, **fields: object) -> None:

@@ -19,8 +19,8 @@ lazy from backstay.jobs.status.plain import read_plain_status
 def repository_statuses(location: str, cluster: str, access: Access, reporting: Reporting) -> list[ClusterStatus]:
     """Return the status of each cluster in a repository. Errors from reading the repository are propagated.
 
-    A cluster that backstay.toml assigns to this repository may have other repositories too. They count towards the
-    cluster's status, but are not listed.
+    If backstay.toml configures additional repositories for a cluster, the cluster's status takes them into account, but
+    they are not listed.
     """
     named = with_entry_of(location, access).named
     configured = [] if named is None else named.configuration.clusters_of(named.entry.name)

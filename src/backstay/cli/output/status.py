@@ -130,8 +130,8 @@ def _cluster_text(cluster: ClusterStatus, *, verbose: bool) -> str:
 
 
 def _spelled_out(finding: Finding, cluster: ClusterStatus) -> Finding:
-    """Rewrite the note about private keys stored on the host as a full sentence for display on a terminal. The original
-    note contains only a location and file names.
+    """Expand the finding about private keys left on the host into a full sentence for display on a terminal. The
+    original finding contains only a location and file names.
     """
     if finding.code != KEYS_ON_HOST.code or finding.severity is not Severity.NOTE or not is_screen():
         return finding
@@ -266,8 +266,8 @@ def _kept_changes(cluster: ClusterStatus, kept: timedelta) -> Iterator[tuple[str
 
 
 def _loss(cluster: ClusterStatus) -> Event | None:
-    """Return the most recent data loss in which etcd's data was replaced, or None. After such a loss, new backups and
-    archived changes contain the replacement data instead of the data that the user wants to protect.
+    """Return the most recent event in which etcd's data was lost by being replaced, or None. After such an event, new
+    backups and archived changes no longer protect the original data.
     """
     losses = [event for event in cluster.events if event.backup.kind is not None and not event.backup.is_deletion]
     return losses[-1] if losses else None
@@ -304,8 +304,8 @@ def _last_drill(cluster: ClusterStatus) -> str:
 
 
 def _key_use(copies: Sequence[CopyStatus]) -> str:
-    """Describe when a private key was last used or tested successfully. Scheduled restore tests are not counted,
-    because they use the host's own key and so do not show that anyone still has the private key.
+    """Describe when a private key was last used or tested successfully. Scheduled restore tests do not count, because
+    they decrypt with the host's own key and therefore cannot show that an operator still has the private key.
     """
     used = {copy.name: copy.state.key_used for copy in copies if copy.state and copy.state.key_used}
     if not used:

@@ -92,10 +92,10 @@ def _lines(table: Sequence[_Column], limit: int | None = None) -> Iterator[str]:
 
 
 def _lines_within(table: Sequence[_Column], limit: int, optional: Sequence[str]) -> list[str]:
-    """Drop columns until the table fits. Empty columns are dropped first, then columns with the same value in every
-    row, and then optional columns.
+    """Render a table within the width `limit` by dropping columns in this order: empty columns, columns with the same
+    value in every row, and optional columns.
 
-    If a column with a common value is dropped and is not optional, that value is printed below the table.
+    When a required column is dropped because all rows have the same value, that value is printed below the table.
     """
     kept, common = list(table), []
 
@@ -128,8 +128,8 @@ def _has_sentences(column: _Column) -> bool:
 
 
 def _narrowed(column: _Column, width: int, limit: int) -> _Column:
-    """Narrow a column without losing content, as a last resort. Prose is wrapped, and any other long cell overflows
-    only in its own row.
+    """Narrow a column without truncating its content, as a last resort. A column of prose is word-wrapped. In other
+    columns, a cell that is too long overflows without affecting the other rows.
     """
     if _has_sentences(column):
         width = width if width >= _SENTENCE_WIDTH else min(column.width, limit - len(GAP))

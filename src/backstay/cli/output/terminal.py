@@ -31,8 +31,8 @@ def escape(text: str) -> str:
 
 
 def escape_message(text: str) -> str:
-    """Escape control characters. Also escape any newline that would make quoted text look like a separate error or
-    warning line.
+    """Escape the control characters in a message. Newlines are also escaped where the text after them could be mistaken
+    for a separate error or warning.
     """
     return _BEFORE_LABEL.sub(r"\\n", escape(text))
 

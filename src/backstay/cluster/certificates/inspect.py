@@ -139,8 +139,8 @@ def paths_from_flags(
 
 
 def with_signed(all_paths: Sequence[CertificatePaths]) -> list[CertificatePaths]:
-    """Return a copy of `all_paths` in which each CA lists, in its `signed` field, the certificates that it is expected
-    to have signed.
+    """Return a copy of `all_paths` in which each CA entry lists the certificates that are configured to use that CA.
+    The list is stored in the `signed` field.
     """
     return [
         replace(paths, signed=tuple(one.certificate for one in all_paths if one.authority == paths.certificate))
@@ -149,12 +149,11 @@ def with_signed(all_paths: Sequence[CertificatePaths]) -> list[CertificatePaths]
 
 
 def _authority_in_use(bundle: Sequence[x509.Certificate], signed: Sequence[Path]) -> x509.Certificate:
-    """Return the CA in a bundle whose expiry date is relevant. After a CA rotation, the old CA often remains in the
-    file.
+    """Return the certificate that determines when a CA bundle effectively expires. A bundle often still contains the
+    old CA after a rotation, so only the CAs in use are considered.
 
-    Every CA that verifies one of the `signed` certificates is needed, so the one that expires first is returned. A
-    renewed CA supersedes an older one with the same key. If no CA verifies any of the certificates, the CA that expires
-    last is returned.
+    A CA is in use if it verifies one of the certificates in `signed` and has not been superseded by a renewed CA with
+    the same key. Of these CAs, the first to expire is returned. If no CA is in use, the last to expire is returned.
     """
 
     def end(certificate: x509.Certificate) -> datetime:

@@ -38,10 +38,10 @@ class BreakPlan:
 
 @dataclass(frozen=True, slots=True)
 class BreakReport:
-    """The result of injecting a fault, and the command that recovers the member.
+    """The result of injecting a fault, including the command that recovers the member.
 
-    `serves` is True if the remaining running members form a majority. `has_quorum` is True if the members that still
-    have data form a majority, in which case starting them is enough to recover.
+    `serves` is True if a majority of the members are still running. `has_quorum` is True if a majority still have their
+    data, so that starting those members is enough to recover the cluster.
     """
 
     member: str

@@ -34,8 +34,8 @@ def grow(starter: Starter) -> None:
         for member in others:
             if not file_status.exists(starter.cluster.emptied_file(member)):
                 _join(starter, membership, member)
-    # Wait for the members only after promoting all of them. A learner that does not find a leader immediately takes
-    # seven seconds longer to become ready than a voter.
+    # Promote all members before waiting for any of them to become ready. If a member does not find a leader
+    # immediately, its startup takes seven seconds longer as a learner than as a voter.
     for member in others:
         if not file_status.exists(starter.cluster.emptied_file(member)):
             starter.wait_until_serving(member)

@@ -91,10 +91,10 @@ def promise_of(directory: Path, program: EtcdProgram) -> HashPromise:
 
 
 def close_gaps(directory: Path) -> None:
-    """Repair any gaps in the key version numbers in `directory`.
+    """Repair any gaps in the version numbers of the etcd keys in a data directory.
 
-    Raise `SnapshotInvalid` if the repair would delete readable history. Errors from `open_directory` and
-    `repair_directory` are propagated.
+    Raise `SnapshotInvalid` if the repair would delete revision history that is still readable. Errors from opening or
+    repairing the directory are propagated.
     """
     with open_directory(directory) as store:
         has_gaps = _has_version_gaps(directory, store.database)
@@ -103,8 +103,8 @@ def close_gaps(directory: Path) -> None:
 
 
 def _has_version_gaps(directory: Path, database: Database) -> bool:
-    """Check whether any key's version counter skips a value in the database. Raise `SnapshotInvalid` if the gaps could
-    be repaired only by deleting revision history that is still readable.
+    """Check whether the database has a gap in any key's version numbers. Raise `SnapshotInvalid` if etcd has already
+    stored an incorrect version, because the repair would then delete revision history that is still readable.
     """
     gap = last_version_gap(database)
     if is_miscounted(database, gap):

@@ -28,9 +28,10 @@ POLL_SECONDS = 0.05
 
 @dataclass(frozen=True, slots=True)
 class Starter:
-    """Starts and connects to the members of a local cluster. `user` is required if authentication is enabled.
+    """Starts the members of a local cluster and connects to them. `user` is required if authentication is enabled.
 
-    If `held` is given, each started process is appended to it and exits when its standard input is closed.
+    To control the lifetime of the members, pass a list as `held`. Each started process is then added to that list, and
+    exits when its standard input is closed.
     """
 
     cluster: LocalCluster

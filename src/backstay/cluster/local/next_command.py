@@ -20,8 +20,8 @@ def has_quorum(cluster: LocalCluster, without: LocalMember | None = None) -> boo
 
 
 def next_command(cluster: LocalCluster, without: LocalMember | None = None) -> str:
-    """Return the command that recovers all members. Without a majority, the command creates a new cluster from the
-    remaining data, or from a backup if no data remains.
+    """Return the command that recovers all members. If too few members still have data to form a quorum, the command
+    creates a new cluster from the remaining data, or from a backup if no data remains.
     """
     if has_quorum(cluster, without):
         return suggest(OWN, "backstay cluster up --directory {}", cluster.directory)

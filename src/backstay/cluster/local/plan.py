@@ -55,8 +55,8 @@ class UpOptions:
 
 @dataclass(frozen=True, slots=True)
 class UpPlan:
-    """The plan for `cluster up`. `is_new` is False if an existing cluster is being resumed. The `promise` field holds
-    the expected HashKV, which all members must report.
+    """The plan for `cluster up`. `is_new` is False when resuming an existing cluster. `promise` is the HashKV that all
+    members are expected to report.
     """
 
     cluster: LocalCluster

@@ -52,9 +52,10 @@ def start_member(
     *,
     held: list[subprocess.Popen[bytes]] | None = None,
 ) -> ProcessIdentity:
-    """Start `member` in a new session and record its process identity. Raise `EtcdDoesNotStart` if it fails to start.
+    """Start `member` in a new session and record which process runs it. Raise `EtcdDoesNotStart` if it fails to start.
 
-    If `held` is given, the process is appended to it and exits when backstay does.
+    The process normally outlives backstay. If a list is passed as `held`, the process is added to that list and exits
+    when backstay does.
     """
     command = [str(cluster.program.path), *arguments]
     with translated(cluster.log(member)):

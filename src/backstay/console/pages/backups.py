@@ -57,8 +57,8 @@ class Kept(NamedTuple):
     label: str
     value: str
     share: float | None
-    """The fraction of the limit that is used, or the fraction of repositories that are accessible. None if no objective
-    is configured.
+    """The value as a fraction of its limit. For the row about repositories, this is the fraction that are accessible.
+    None if no objective is configured.
     """
     details: str
 
@@ -194,8 +194,8 @@ def _picture(backups: Sequence[Backup], entries: Sequence[Entry], spans: Sequenc
     times = [backup.time for backup in backups]
     counts = {backup.time: backup.keys for backup in backups}
     recorded = {one.time: one.keys for one in entries if one.keys is not None and times[0] <= one.time <= times[-1]}
-    # If some backups have no key count, fall back to the counts in the audit log. These can be read without a private
-    # key, but include only user keys.
+    # If the key count of some backups is unavailable, use the counts from the audit log instead. The audit log can be
+    # read without a private key, but its counts include only user keys.
     is_recorded = None in counts.values() and len(recorded) > 1
     if is_recorded:
         counts, drop = {time: recorded.get(time) for time in times}, None

@@ -36,8 +36,8 @@ class Row(NamedTuple):
 
 
 class Comparison(NamedTuple):
-    """The result of comparing two states. `entries` lists every key that differs, and `rows` has details for the first
-    created or changed keys.
+    """The result of comparing two states. `entries` lists every key that differs. `rows` has the details, but only for
+    a limited number of the created or changed keys.
     """
 
     rows: tuple[Row, ...]
@@ -59,8 +59,8 @@ class Folder(NamedTuple):
 
 
 def before_last_deletions(source: Source, prefix: str) -> int:
-    """Return the revision before the most recent group of deletions, which may cover a whole directory. If there are no
-    deletions, return the oldest available revision.
+    """Return the revision just before the most recent deletions, or the oldest available revision if there are none.
+    Deletions in quick succession are treated as one event, because they may have removed a whole directory.
     """
     oldest = max(1, source.compact_revision)
     found = sorted({key.revision for key in deleted_keys(source, Selection.parse(prefix))}, reverse=True)
@@ -140,8 +140,8 @@ def _heading(found: Comparison, wanted: str) -> str:
 
 
 def without_deletions(counts: Counter[Change], noun: str, where: str) -> str:
-    """Return the heading for a comparison that found no deletions. The heading counts only one kind of change, so that
-    its number matches one of the counts shown below it.
+    """Return the heading for a comparison that found no deletions. The heading reports a single type of change rather
+    than a total, so that its number matches one of the counts on the page.
     """
     verbs = {Change.CHANGED: "changed", Change.RECREATED: "been recreated", Change.CREATED: "been created"}
     for change, verb in verbs.items():

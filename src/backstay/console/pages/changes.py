@@ -201,8 +201,8 @@ def page(visit: Visit) -> Answer:
 
 
 def _listed_deletions(visit: Visit) -> Sequence[ListedDeletion]:
-    """Return the deleted namespaces and CRDs that the cluster status reports. They are listed separately because they
-    would not appear as changes if the comparison starts from a backup taken after the deletion.
+    """Return the deleted namespaces and CRDs that the cluster status reports. The page lists them separately, because a
+    comparison does not show objects that were deleted before its starting point.
     """
     status = visit.site.status_of(visit.dataset)
     if status is None or status.deletions is None:
@@ -301,8 +301,10 @@ def _marked_at(objects: Objects, key: bytes, since: Revision) -> Moments | None:
 
 
 def _when(found: Moments | None, first: Moment, last: Moment) -> str:
-    """Return a sentence that states when a deletion occurred, or an empty string if this is unknown. If etcd contains
-    no timestamp from after the deletion, a time range is estimated from the times of the two backups being compared.
+    """Return a sentence that states when a deletion occurred, or an empty string if this is unknown.
+
+    The time comes from the first timestamp stored in etcd after the deletion. If there is no such timestamp, a range is
+    estimated with the help of the times of the two compared states.
     """
     if found is not None and (time := read_stamp(found.before)) is not None:
         return f"On {full_moment(time)}. "

@@ -13,8 +13,8 @@ from backstay.kube.history.losses import Losses, Scope
 from backstay.text.values import Revision
 
 _MOST_COMPARED = 1500
-"""How many writes back the console looks by default when it compares a file with its own history. This applies only if
-the history contains no deletions.
+"""The default number of writes to go back when the console compares a file with an earlier revision of the same file.
+It is used only if the file's history contains no deletions.
 """
 
 
@@ -70,8 +70,8 @@ def _redirect(visit: Visit, first: Moment, last: Moment, **query: str) -> NoRetu
 
 
 def _redirect_to_default(visit: Visit) -> None:
-    """Redirect a URL without `from` to the default comparison: either the changes that led to the selected state, or
-    the most recent deletion incident.
+    """Redirect to a default comparison when the URL has no `from` parameter. The default normally shows the most recent
+    deletion incident, or, if the user selected an older state, the changes that led to that state.
     """
     if not visit.dataset.is_repository:
         _redirect_within_file(visit)
@@ -96,8 +96,11 @@ def _redirect_to_default(visit: Visit) -> None:
 
 
 def _redirect_by_key_counts(visit: Visit, present: Moment) -> None:
-    """Redirect to a comparison that is likely to show lost objects. It starts before the largest recent drop in key
-    count, or at the previous backup. This is the fallback for data that `kube lost` cannot search.
+    """Use the backups' key counts to choose a comparison that is likely to show lost objects, and redirect to it. The
+    comparison starts at the previous backup, or earlier if that is needed to include the largest recent drop in the key
+    count.
+
+    This is the fallback when the search used by `kube lost` cannot be applied to the data.
     """
     is_running = present.is_running
     backups = visit.site.backups(visit.dataset)
@@ -115,8 +118,8 @@ def _redirect_by_key_counts(visit: Visit, present: Moment) -> None:
 
 
 def _redirect_to_neighbour(visit: Visit, moment: Moment) -> None:
-    """Redirect to the page that compares the cluster at `moment` with its previous state. If there is no previous
-    state, the next one is used. If there is neither, return without redirecting.
+    """Redirect to a comparison of `moment` with the preceding state, or with the following state if there is no earlier
+    one. Do not redirect if there is no other state.
     """
     if visit.dataset.is_repository:
         readable = [Moment.of(backup) for backup in visit.site.backups(visit.dataset) if backup.keys is not None]

@@ -98,14 +98,14 @@ def page(visit: Visit) -> Answer:
 
 
 def _found(state: State, wanted: str, scope: str, *, with_deleted: bool) -> _Found:
-    """Search for the text `wanted` in up to four steps, stopping at the first one that has matches:
+    """Search the keys for the text `wanted`. The following searches are tried in order until one finds a match:
 
-    * as a key prefix or pattern
-    * as a substring of a key
-    * among deleted keys, and then with different capitalisation
-    * as a substring of a value
+    * keys that match the text as a prefix or pattern
+    * keys that contain the text
+    * the same two searches including deleted keys, and then with different capitalisation
+    * keys whose values contain the text
 
-    `scope` is one of `_PLACES` and selects the step at which the search starts.
+    `scope` is one of `_PLACES`, and can be used to skip the earlier searches.
     """
     tries = [] if scope else [(wanted, f" under {wanted}" if wanted else "", "")]
     tries += [(f"**{wanted}**", f" with {wanted} in the name", "names")] if scope != "values" else []
@@ -209,10 +209,10 @@ def _row(visit: Visit, state: State, entry: int | DeletedKey, value: str) -> Row
 
 
 def _folders(visit: Visit, state: State, wanted: str, all_gone: Sequence[DeletedKey] | None) -> tuple[list[Facet], int]:
-    """Return links to the parents and subdirectories of the current directory, and the number of small subdirectories
-    that were omitted.
+    """Return navigation links to the parent directories and subdirectories of the current key prefix. Also return the
+    number of small subdirectories that have no link.
 
-    `all_gone` contains the deleted keys of all directories, or is None if deleted keys are not shown.
+    `all_gone` lists the deleted keys in all directories, or is None if the page does not show deleted keys.
     """
     gone = all_gone or ()
     index, selection = state.index, Selection.parse(wanted)

@@ -28,7 +28,7 @@ from backstay.sources import key_bytes
 _BY_SIZE = 12
 """The maximum number of namespaces that are sorted by object count. Longer lists are sorted by name."""
 _MOST_FOLLOWED = 2000
-"""The page reports how many of the listed objects were deleted later, but only for lists of up to this many objects."""
+"""The maximum length of a list for which the page reports how many of its objects were deleted later."""
 
 
 class Facet(NamedTuple):
@@ -64,10 +64,10 @@ def page(visit: Visit) -> Answer:
 
 
 def _contents(visit: Visit, state: State, question: Question) -> tuple[dict[str, Any], list[bytes]]:
-    """Return the template variables and the etcd keys of the listed objects.
+    """Return the page's template variables, together with the etcd keys of the listed objects.
 
-    The keys are used to report how many of the objects were deleted later. No keys are returned if the list is longer
-    than `_MOST_FOLLOWED`.
+    The caller uses the keys to report how many of these objects were deleted later. The keys are omitted if there are
+    more than `_MOST_FOLLOWED` objects.
     """
     namespace, wanted, index = visit.given("ns"), visit.given("q").strip(), state.index
     resource = state.objects.find(visit.given("kind")) if visit.given("kind") else None
@@ -143,13 +143,14 @@ def _time(visit: Visit, state: State) -> datetime | None:
     if is_now or moment.time is not None or state.time is None:
         return None
     is_stale = moment.backup is not None and moment.is_after_backup and state.time < moment.backup.time
-    # The time is estimated from Lease renewals, so it is stale if there were none after the backup.
+    # The time is estimated from the last Lease renewal. If no Lease was renewed after the backup, the estimate is too
+    # early for a state that follows that backup.
     return None if is_stale else state.time
 
 
 def _drop_after(visit: Visit) -> Drop | None:
-    """Return the largest recent drop in the number of keys, which may explain why an object is missing. Return None
-    unless the drop occurred before the point in time that the page shows.
+    """Return the largest recent drop in the key count, provided that it occurred before the point in time that the page
+    shows. Such a drop may explain why an object is missing.
     """
     drop, moment = largest_drop(visit.site.backups(visit.dataset), visit.site.clock.now()), visit.moment.backup
     return drop if drop is not None and moment is not None and moment.time >= drop.after.time else None

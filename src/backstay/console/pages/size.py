@@ -154,7 +154,8 @@ def _target(visit: Visit, name: str, share: Share) -> str:
     tile exactly.
     """
     if name.endswith("/"):
-        # Do not link to a prefix that has no live keys, because the key list would show its deleted keys instead.
+        # Do not link to a prefix whose keys have all been deleted. The Keys page would list the deleted keys, which
+        # would not match the tile.
         return visit.link("keys", prefix=name) if share.live else ""
     is_kind = visit.dataset.has_objects and name not in SPECIAL and " " not in name
     return visit.link("objects", kind=name, sort="-Bytes") if is_kind else ""

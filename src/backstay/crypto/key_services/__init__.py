@@ -1,12 +1,15 @@
-"""Recipients backed by a key management service: HashiCorp Vault (or OpenBao) Transit, and AWS KMS.
+"""Backup encryption with a key management service: HashiCorp Vault (or OpenBao) Transit, or AWS KMS. A service is
+specified as a recipient in one of these forms:
 
     vault:https://vault.example.org:8200/transit/backstay     address, engine mount and key name
     aws-kms:arn:aws:kms:eu-central-1:111122223333:key/...     the ARN of a key or alias
 
-The service wraps and unwraps one 65-byte key per day and logs each request. It does not receive backups or store epoch
-keys. Every call is bound to the repository ID and the epoch, so that one key slot cannot be substituted for another.
-The service address is always taken from the signed trust document, because anyone with write access to the storage
-could have written a slot.
+The service wraps and unwraps one key per day (the epoch key, encoded as 65 bytes) and logs each request. It does not
+receive backups or store these keys. Every call is bound to the repository ID and the epoch, so that one wrapped key
+cannot be substituted for another.
+
+Anyone with write access to the storage could have written a wrapped key. The service address is therefore always taken
+from the repository's signed key list (the trust document).
 """
 
 from collections.abc import Mapping

@@ -1,11 +1,11 @@
-"""Probes that read backup contents to find the largest keys and evidence that the running etcd has lost data.
+"""Probes that read backups to find the largest keys and to detect whether the running etcd has lost data.
 
-Backups taken by this host are compared with etcd using their recorded revisions and hashes (fingerprints). Any other
-snapshot file on the host could belong to a different cluster, so it is considered only in these cases:
+Backups taken by this host are compared with etcd using their recorded revisions and hashes. Any other snapshot file on
+the host could belong to a different cluster, so it is used only if one of these conditions is met:
 
-* It contains this host's CA certificate.
+* The file contains this host's CA certificate.
 * etcd is empty, and the file's metadata identifies this cluster.
-* etcd is empty, the CA certificate is unavailable, and the file lists one of this cluster's members.
+* etcd is empty, there is no CA certificate to compare with, and the file lists one of this cluster's members.
 """
 
 import contextlib
@@ -81,20 +81,21 @@ def earlier_history(
     read_released: Callable[[], Collection[str]] = tuple,
     counts_since: Callable[[datetime], Iterable[KeyCount]] = lambda _: (),
 ) -> EarlierHistory | None:
-    """Check whether the running etcd has lost data since this cluster was backed up (a history break), and return the
-    last backup from before the loss.
+    """Check whether the running etcd has lost data since it was backed up, and return the last backup from before the
+    loss.
 
-    Return None if there is no break, if an operator has acknowledged it, or if etcd is not serving requests.
-    `read_released` returns the names of the backups for which a break has been acknowledged on any host. `counts_since`
-    yields the key counts recorded by other hosts.
+    Return None if no loss is detected, if an operator has acknowledged the loss, or if etcd is not serving requests.
+
+    Two callbacks provide information from the other hosts. `read_released` returns the names of the backups for which a
+    loss has been acknowledged, and `counts_since` yields the recorded key counts.
     """
     own = facts.own_answer
     files = [file for file in facts.own_backups if not file.problem and (file.revision or 0) > FIRST_REVISION]
     if own is None or not own.serves or not (facts.last_backups or files):
         return None
     running = _running_state(facts, own)
-    # This only detects data loss since the last backup. Once another backup has been taken, the loss is reported
-    # through the retention hold that it causes.
+    # This detects only data loss since the last backup. The next backup detects the loss too and puts a hold on the old
+    # backup to prevent its deletion. From then on, the loss is reported through that hold.
     if facts.last_backups:
         latest = _not_continued(facts.last_backups)
         newest = max(latest, key=lambda backup: backup.time)
@@ -102,8 +103,8 @@ def earlier_history(
             last: find_break(running, saved, last.id, max_key_loss, counts_since(last.time))
             for last, saved in latest.items()
         }
-        # backstay 0.3.0 recorded its backups without an ID. If the newest backup has no ID, an intentional restore
-        # cannot be distinguished from data loss, so a restored etcd is not reported.
+        # Telling an intentional restore from data loss requires the backup's ID, which backstay 0.3.0 did not record.
+        # If the newest backup has no ID, do not report a restored etcd as having lost data.
         if not all(breaks.values()) or (own.is_restored and not newest.id) or newest.name in read_released():
             return None
         broken = breaks[newest]
@@ -133,11 +134,11 @@ def is_etcd_empty(facts: Facts) -> bool:
 
 
 def _not_continued(backups: Iterable[LastBackup]) -> dict[LastBackup, Fingerprint]:
-    """Return the `backups` with their fingerprints (revisions and hashes). A backup is omitted if a newer backup
-    continues the same revision history.
+    """Map each backup to its revisions and hashes, omitting backups that are superseded by a newer backup with the same
+    revision history.
 
-    Such an outdated backup may still be the latest one in a repository that has been unreachable. Comparing etcd with
-    it would understate the data loss.
+    A superseded backup may still be the latest one in a repository that has been unreachable. Comparing etcd with that
+    backup would understate the data loss.
     """
     states = {backup: backup.fingerprint() for backup in backups}
 
@@ -149,10 +150,10 @@ def _not_continued(backups: Iterable[LastBackup]) -> dict[LastBackup, Fingerprin
 
 
 def _running_state(facts: Facts, own: Answer) -> Fingerprint:
-    """Build a fingerprint of the running etcd, so that it can be compared with the backups.
+    """Summarise the revision and keys of the running etcd, so that it can be compared with the backups.
 
-    Values are not read, because that would slow down the member. If etcd's password is unavailable, the keys are
-    omitted too.
+    Values are not read, because that would slow down the member. If etcd requires a password that is not available, the
+    keys are omitted too.
     """
     state = Fingerprint(revision=own.revision, raft_index=own.raft_index)
     if facts.data_dir is not None:

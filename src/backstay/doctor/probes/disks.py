@@ -80,8 +80,8 @@ def private_paths(etcd: Installation | None, data_dir: Path | None, root: Path) 
 
 
 def _is_shielded(path: Path, root: Path) -> bool:
-    """Check whether `path` is protected from other users. This is the case if they can do no more than list it, or if
-    they cannot traverse one of the directories between `root` and `path`.
+    """Check whether `path` is effectively protected from other users. It is protected if its mode at most allows them
+    to list it, or if they cannot traverse one of its parent directories below `root`.
     """
     harmful = stat.S_IWOTH if file_status.is_dir(path) else stat.S_IROTH | stat.S_IWOTH
     parents = (parent for parent in path.resolve().parents if root.resolve() in parent.parents)

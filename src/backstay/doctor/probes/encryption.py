@@ -120,11 +120,11 @@ def _is_suspect(host: HostKeys, facts: Facts, report: AssessmentReport | None) -
 
 
 def _with_saved_keys(lost: LostKeys, find_unreadable: FindUnreadable, read_backups: ReadBackups) -> LostKeys:
-    """Add encryption keys from the backups, newest first, until every value can be decrypted.
+    """Add encryption keys from the backups, newest first, until every value in etcd can be decrypted.
 
-    Some backups may be unreadable without a private key. If values remain undecryptable, the result's `backup` points
-    to the latest such backup. Backups whose values were already undecryptable when they were taken are not considered
-    for this.
+    If some values remain undecryptable, the missing key may be in a backup that cannot be opened without a private key.
+    The result then points to the latest such backup, ignoring backups that already had undecryptable values when they
+    were taken.
     """
     locked: SavedBackup | None = None
     try:
@@ -192,11 +192,11 @@ def _with_used_key_first(text: str, values: Sequence[EncryptedValue]) -> str:
 
 
 def _with_oldest_key_first(text: str, values: Sequence[EncryptedValue]) -> str:
-    """Make all hosts encrypt with the same key when two aescbc keys have the same name.
+    """Make all hosts encrypt with the same key when two aescbc keys have the same name. Otherwise, each host would keep
+    writing values that the others decrypt with the wrong key.
 
-    The key that encrypted the oldest value is moved to the front, so that it is used for new values. This also applies
-    to hosts whose file was not overwritten. If hosts selected different keys, they would keep writing values that the
-    others decrypt with the wrong key.
+    The key that encrypted the oldest value is moved to the front of the configuration, so that it is used for new
+    values. This is done even on hosts whose EncryptionConfiguration was not overwritten.
     """
     oldest = {resource: item for resource, item in sorted(values, key=lambda value: -value.item.mod_revision)}
     for resource, item in oldest.items():

@@ -307,8 +307,8 @@ def _of_services(facts: Facts, probes: Probes, host: Host) -> _Running:
 def _of_own_member(facts: Facts, search: Search, probes: Probes, host: Host, progress: Progress) -> _Running:
     """Start the probes for this host's member.
 
-    The member's files are examined in depth only if etcd is not serving requests. While it is, neither its data nor its
-    past errors would justify a recovery.
+    The member's files are normally examined in depth only if etcd is not serving requests. If etcd is serving requests,
+    neither its data nor its past errors would justify a recovery.
     """
     etcd, data_dir, is_down = facts.installation, facts.data_dir, not facts.serves
     if etcd is None or etcd.data_dir is None or data_dir is None or facts.unreadable:
@@ -339,8 +339,8 @@ def _survivors(facts: Facts, seen: tuple[Survivor, ...], progress: Progress) -> 
     if not seen or etcd is None or etcd.data_dir is None or facts.data_dir is None or facts.unreadable:
         return ()
     own = survivors.inspect_member(_Member(etcd.name, facts.data_dir, etcd.wal_dir), stands_by=False, progress=progress)
-    # Prefer this host's summary line as printed by --stand-by, because only that line records which host it voted for
-    # to bootstrap the cluster.
+    # If this host is on standby, prefer the summary line that --stand-by printed for it. Only that line records which
+    # host was chosen here to bootstrap the cluster.
     if facts.open_recovery == STANDING_BY:
         own = next((line for line in seen if line.name == own.name and line.stands_by), own)
     return (own, *(line for line in seen if line.name != own.name))

@@ -71,7 +71,8 @@ def with_installation(facts: Facts, found: EtcdHost | None, host: Host, clock: C
     options = facts.options
     selected = found.chosen.data_dir if found.chosen is not None and found.is_selected else None
     if stands_by and (recovery := last_recovery(host, clock, selected)) is not None and recovery.state in ON_STANDBY:
-        # The host is on standby, so discover etcd again using the static pod manifests that the recovery saved.
+        # A recovery has put this host on standby, so repeat the etcd discovery with the static pod manifests that the
+        # recovery saved.
         found = discover(host.root, files=files_of(host, recovery.plan), data_dir=selected)
     if etcd := unmanaged_etcd(found, options, host):
         reason = f"found a manually started etcd (process {etcd.process}) at {etcd.endpoint}"
@@ -121,8 +122,11 @@ def with_processes(facts: Facts, host: Host) -> Facts:
 
 
 def _unused_peer_port(facts: Facts, host: Host) -> int | None:
-    """Return etcd's peer port if this member and other members are serving requests but nothing is connected to the
-    port. Return None if etcd's socket is not visible, as when etcd runs in another network namespace.
+    """Return etcd's peer port if no other member is connected to it, even though this member and others are serving
+    requests.
+
+    Otherwise, return None. The result is also None if etcd's socket is not visible, for example because etcd runs in
+    another network namespace.
     """
     if not facts.serves or not facts.serving_peers:
         return None
@@ -194,13 +198,14 @@ def _has_static_pods(facts: Facts) -> bool:
 
 
 def needed_names(facts: Facts) -> tuple[CertificateFile, ...]:
-    """Return the certificates, each with the host names that it needs to cover (`wanted_names`).
+    """Return the certificates, with unused host names removed from the names that the peer certificate must cover
+    (`wanted_names`).
 
-    Members of a working cluster connect to the peer URLs in the member list, not to those in the flags. The peer
-    certificate therefore does not need names that no member uses, and these names are removed.
+    Members of a working cluster connect to the peer URLs in the member list, so names that appear only in etcd's flags
+    are not needed.
 
-    No names are removed if this host's address has changed. The same applies if other members are known but this member
-    is not currently serving in a cluster with them.
+    All names are kept if this host's address has changed, or if this member has known peers but is not currently in a
+    working cluster with them.
     """
     peer = facts.installation.paths.get("peer-cert-file") if facts.installation is not None else None
     members = facts.live.members if facts.live is not None and facts.serves else ()
@@ -474,7 +479,7 @@ def _outdated_pods(facts: Facts, host: Host) -> tuple[str, ...]:
             if kubeconfig and program in (outdated := started_before(kubeconfig)):
                 return outdated
     if facts.expired_kubelet_certificate is not None:
-        # The controllers exit when they lose their lease, and a kubelet with an expired certificate does not restart
-        # them.
+        # If the kubelet's certificate has expired, the controllers may not be running at all. They exit when they lose
+        # their leader lease, and the kubelet does not restart them.
         return started_before(_KUBEADM_KUBECONFIG)
     return ()

@@ -120,10 +120,10 @@ def hashes(facts: Facts, clock: Clock) -> Mapping[str, DataHash]:
 
 
 def compare_data(facts: Facts, clock: Clock) -> ClusterState | None:
-    """Compare the local member's data with the data of any members that are serving requests without it.
+    """Compare this member's data with the data of any members that form a working cluster without it.
 
-    Also test the connections to the members that do form a working cluster with it. etcd keeps working behind a
-    firewall that blocks only one direction, so a working cluster can still have blocked connections.
+    If this member is part of a working cluster, also test its connections to the other members. A firewall may be
+    blocking one direction, which does not stop etcd from working.
 
     Return None if there is nothing to compare and no connection is blocked.
     """
@@ -152,13 +152,11 @@ def decide_on_other_etcds(facts: Facts, clock: Clock) -> tuple[OtherEtcd, ...]:
 
 
 def own_sources(facts: Facts) -> ClusterState | None:
-    """Return the state of this member's files and of its latest backup, so that the two can be compared.
+    """Return the state of this member's files and of its latest backup, so that the two can be compared as restore
+    sources.
 
-    Return None in any of these cases:
-
-    * The member's files or the backup are unavailable.
-    * Other members are serving requests.
-    * `recover` would make this comparison by default.
+    Return None if either is unavailable. Also return None if the comparison is not needed, because other members are
+    serving requests or `recover` would make the comparison itself.
     """
     etcd, backup = facts.installation, facts.newest_backup
     has_own = isinstance(facts.stored, StoredFacts) and facts.stored.source is not None
@@ -226,8 +224,8 @@ def ask_peers(facts: Facts, probes: Probes, host: Host, clock: Clock) -> tuple[P
 def _in_data(etcd: Installation, data_dir: Path, clock: Clock) -> tuple[Member, ...]:
     """Return the members listed in etcd's data, falling back to the members in its configuration.
 
-    A sole member in the data is normally assumed to be this host's and is omitted. If the configuration also lists that
-    member, it is returned, because it may be on another host.
+    If the data lists only one member, that member is normally omitted because it is assumed to be this host. It is
+    returned if the configuration lists it too, because it may then be on another host.
     """
     present = present_store(etcd, data_dir, clock).members or members_on_disk(etcd)
     urls = {url for member in present for url in member.peer_urls}
@@ -315,7 +313,7 @@ def _peer(member: Member, etcd: Installation, why: str) -> Peer:
 def _share_cluster_id(one: Maybe[Answer], other: Maybe[Answer]) -> bool:
     """Check whether two responses come from separate clusters that have the same cluster ID.
 
-    Responses with different cluster IDs do not count, because such a host was probably removed from this cluster and
+    A host with a different cluster ID is not of interest, because it was probably removed from this cluster and
     repurposed.
     """
     if isinstance(one, Unknown) or isinstance(other, Unknown):

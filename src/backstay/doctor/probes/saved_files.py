@@ -43,10 +43,10 @@ def missing_files(facts: Facts, expected: Mapping[str, UsableFile]) -> tuple[Mis
 
 
 def backup_with(missing: Collection[MissingFile], read_backups: ReadBackups) -> SavedBackup | None:
-    """Return this host's latest backup that contains all of the `missing` files, or None.
+    """Return this host's latest backup that contains all of the missing files, or None.
 
-    The files in a backup cannot be listed without a private key. In that case, a backup is assumed to contain them
-    unless it was found to be incomplete when it was taken.
+    If a backup's files cannot be listed because no private key is available, assume that it contains them, unless it
+    was recorded as incomplete when it was taken.
     """
     if not missing:
         return None

@@ -63,8 +63,8 @@ def gather_for_watch(
 
 
 def marked_facts(facts: Facts, host: Host) -> list[Cell]:
-    """Return the unusual values from the `doctor` fact sheet for inclusion in an alert. The log and container runtime
-    are queried only at this point.
+    """Return the readings that `doctor` would highlight as unusual, for inclusion in an alert. etcd's log and the
+    container runtime are queried here, so that they are read only when these details are needed.
     """
     if facts.installation is not None and not facts.etcd_processes:
         facts = replace(facts, log=read_log_in_time(host, facts.installation))
@@ -73,8 +73,8 @@ def marked_facts(facts: Facts, host: Host) -> list[Cell]:
 
 
 def compare_members(facts: Facts, state: Path, clock: Clock) -> HashHistory:
-    """Compare the hashes that the voting members stored at the second most recent compaction, and return this host's
-    updated hash history.
+    """Check whether the voting members have the same data by comparing the hashes that they stored at the second most
+    recent compaction. Add the result to this host's record of such comparisons, and return that record.
     """
     if facts.options is None or facts.live is None or not facts.live.statuses:
         return HashHistory()

@@ -27,10 +27,10 @@ _REPLACED = (x509.SubjectAlternativeName, x509.AuthorityKeyIdentifier, x509.Subj
 
 
 def sign_again(paths: CertificatePaths, member: str, now: datetime) -> tuple[WriteFile, ...]:
-    """Return the steps that reissue a certificate for one year with its existing subject and names, plus the required
-    names. The result is empty if the CA key is unavailable.
+    """Return the steps that reissue a certificate for one year, or no steps if the CA key is unavailable.
 
-    The existing private key is reused if it matches. If the certificate is missing, a new one is issued for `member`.
+    The new certificate keeps the old subject and alternative names, and any missing names are added. The private key is
+    reused if it matches the old certificate. If there is no old certificate, a new one is issued for `member`.
     """
     if paths.authority is None or paths.key is None or (issuer := _read_issuer(paths.authority)) is None:
         return ()

@@ -29,11 +29,11 @@ _WORD = re.compile(r"[\w./-]{4,}")
 
 
 def is_up(facts: Facts, diagnosis: Diagnosis, *, awaits_api_server: bool = False) -> bool:
-    """Check whether to stop waiting after a repair. This is the case once etcd is serving requests and the API server
-    is no longer starting up. An API server that needs another repair is not waited for.
+    """Check whether etcd and the API server have come up after a repair, so that the wait can stop.
 
-    Set `awaits_api_server` if this repair restarted the API server. The wait then continues even if the API server's
-    process is not running yet.
+    etcd must be serving requests, and the API server must have finished starting, unless it needs another repair. Set
+    `awaits_api_server` if this repair restarted the API server, so that the wait continues even if its process has not
+    started yet.
     """
     server = facts.api_server
     is_coming = facts.kubelet_runs or (
@@ -73,15 +73,11 @@ def why_api_server_fails(facts: Facts) -> str:
 
 
 def has_other_reason(facts: Facts, diagnosis: Diagnosis, repair: Repair, since: datetime) -> bool:
-    """Check whether the repaired component is failing for a reason unrelated to the repair. Undoing the repair would
-    then only add a second fault.
+    """Check whether the repaired component is failing for a reason unrelated to the repair. If so, the repair should be
+    kept, because undoing it would only add a second fault.
 
-    The failure is treated as unrelated if, for example:
-
-    * `doctor` has confirmed a cause.
-    * The component has not been started.
-    * etcd is still starting.
-    * An unrelated error was logged after `since`.
+    For example, `doctor` may have confirmed the cause of the failure, or an unrelated error may have been logged after
+    `since`. The component may also be stopped, or etcd may still be starting.
     """
     if _fails_for_something_else(facts, diagnosis, repair, since):
         return True
@@ -92,8 +88,8 @@ def has_other_reason(facts: Facts, diagnosis: Diagnosis, repair: Repair, since: 
 
 
 def _fails_for_something_else(facts: Facts, diagnosis: Diagnosis, repair: Repair, since: datetime) -> bool:
-    """Check whether the component failed for a reason unrelated to the repair, meaning that its last error does not
-    mention anything that the repair changed. A timeout does not qualify, because it can have any cause.
+    """Check whether the component's last error is unrelated to the repair. This is assumed if the error does not
+    mention anything that the repair changed. Return False for a timeout, which can have any cause.
     """
     log = facts.api_server.log if facts.serves and facts.api_server is not None else facts.log
     if not isinstance(log, Log) or diagnosis.fault is None or diagnosis.fault.role is not Role.SYMPTOM:

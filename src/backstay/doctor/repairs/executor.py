@@ -103,10 +103,10 @@ class Plan(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Executor:
-    """The executor of repairs on one host. `examine` is a callback that reruns the diagnosis. `has_driver` is true if a
-    cluster-wide command has already locked this host.
+    """The executor that applies and undoes repairs on one host.
 
-    If the host has several etcd instances, `data_dir` identifies one of them. Repairs for the other instances are not
+    `examine` is a callback that reruns the diagnosis. `has_driver` is true if a cluster-wide command has already locked
+    this host. On a host with several etcd instances, `data_dir` selects one, and only that instance's repairs are
     resumed or undone.
     """
 
@@ -205,8 +205,9 @@ class Executor:
     def _lock_journals(self, repair: Repair) -> Iterator[Path]:
         """Lock the host for a repair and yield the directory for the repair journal.
 
-        A user who connects to etcd from another machine may not have write access to /var/lib. Such a user can still
-        run a repair that is marked as safe. In that case, no lock is taken and a temporary directory is yielded.
+        A user who connects to etcd from another machine may not be allowed to write to /var/lib. So that this user can
+        still run a repair that is marked as safe, the lock is then skipped and the journal is kept in a temporary
+        directory.
         """
         directory = self.machine.host.path(journals.DIRECTORY)
         existing = next(path for path in (directory, *directory.parents) if os.path.exists(path))
@@ -223,8 +224,8 @@ class Executor:
         """
         for step in steps:
             if isinstance(step, RenewKubeletCertificate):
-                # Renewing the certificate removes an obstacle to restarting, so later restarts cannot be checked in
-                # advance. Each one is checked when it runs.
+                # While the kubelet's certificate is expired, the check could fail for restarts that will work after the
+                # renewal. Each remaining restart is therefore checked when it runs.
                 return
             if isinstance(step, Restart):
                 step.require_restartable(self.machine)

@@ -30,8 +30,8 @@ _LINE_START = r"^[ \t]*(?:- *|Environment=|export )?[\"']?"
 
 
 class Draft(HostFiles):
-    """A view of a host's files with pending, unwritten edits. `read` returns the settings that `etcd` would have with
-    the edits applied.
+    """A view of a host's files that includes edits that have not been written to disk yet. The `read` callback returns
+    the settings that etcd would have after those edits.
     """
 
     def __init__(self, root: Path, etcd: Installation, read: Reader | None = None) -> None:
@@ -54,8 +54,10 @@ class Draft(HostFiles):
         return self.etcd.kind not in _GENERATED and all(self._change(*change) for change in changes.items())
 
     def substitute(self, title: str, pattern: str, new: str, is_right: Callable[[Installation], bool]) -> bool:
-        """Apply a regular expression substitution to one configuration file, provided that `is_right` accepts the
-        resulting settings. Edits to a template are not checked with `is_right`.
+        """Apply a regular expression substitution to one configuration file.
+
+        The edit is kept only if the `is_right` callback accepts the resulting settings. Docker Compose and Quadlet
+        files are edited without this check, because the resulting settings cannot be read back from them.
         """
         return self._keep_first_right_edit(title, self._substitutions(pattern, new), is_right)
 
@@ -118,9 +120,10 @@ class Draft(HostFiles):
             yield self._drop_in(name, [f"Environment={in_unit(f'{variable_of(name)}={new}')}"])
 
     def _substitutions(self, pattern: str, new: str) -> Iterator[Edit]:
-        """Yield the possible edits that replace `pattern` in etcd's configuration files. For each file, there is one
-        edit per match, followed by one that replaces all matches. A template is edited only if it contains exactly one
-        match.
+        """Yield candidate edits that replace `pattern` in etcd's configuration files.
+
+        For each file, the candidates replace one match at a time, and finally all matches at once. Edits to Docker
+        Compose and Quadlet files cannot be verified, so such a file is edited only if it has exactly one match.
         """
         compiled = re.compile(pattern, re.IGNORECASE | re.MULTILINE)
         for path in self.etcd.sources:

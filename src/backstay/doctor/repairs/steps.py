@@ -116,14 +116,14 @@ class Step(ABC):
 
 @dataclass(frozen=True, slots=True)
 class Repair:
-    """The steps that fix one cause.
+    """The steps that fix one problem.
 
-    * `is_safe`: `--fix --yes` applies the repair even if the operator does not specify the cause.
+    * `is_safe`: whether `--fix --yes` may apply the repair without `--cause`.
     * `keys_from`: the data directory whose keys etcd must serve afterwards, if it differs from the current one.
-    * `moves_data`: a step moves one of etcd's data files.
-    * `is_requested`: the repair only completes a change that the administrator started, and it does not hide any keys.
-      The suggested command therefore skips the confirmation prompt.
-    * `prevention`: how to keep the problem from recurring.
+    * `moves_data`: whether a step moves one of etcd's data files.
+    * `is_requested`: whether the repair only completes a change that the administrator started, and leaves all keys
+      accessible. If so, the suggested command skips the confirmation prompt.
+    * `prevention`: advice on how to keep the problem from recurring.
     """
 
     title: str

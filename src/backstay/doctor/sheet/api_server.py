@@ -14,7 +14,9 @@ from backstay.text.plural import counted
 
 
 def api_server_cells(facts: Facts, own: str) -> list[Cell]:
-    """Return the fact sheet cells for kubectl and the API server. The list is empty if `doctor` did not examine a host."""
+    """Return the cells for kubectl and the API server in `doctor`'s table of observations. The list is empty if
+    `doctor` did not examine a host.
+    """
     server = facts.api_server
     if server is not None:
         return _kubectl(server.kubectl).cells(Row.KUBECTL, own) + _state(server, facts).cells(Row.API_SERVER, own)

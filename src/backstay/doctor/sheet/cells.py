@@ -48,8 +48,9 @@ class FactSheet:
 
     @classmethod
     def of(cls, cells: Iterable[Cell]) -> FactSheet:
-        """Build a fact sheet from `cells`. Several hosts may supply a cell for the same row and member. The first cell
-        from the member's own host is then used. If that host did not supply one, the first cell from any host is used.
+        """Build the table from `cells`, keeping one cell for each row and member.
+
+        If several hosts report the same cell, the member's own host is preferred. Otherwise, the first report is used.
         """
         chosen: dict[tuple[Row, str], Cell] = {}
         for one in cells:

@@ -66,8 +66,8 @@ def _place(facts: Facts) -> CellDraft:
 
 
 def _add_disk(draft: CellDraft, disk: DiskSpace, *, serves: bool) -> None:
-    """Add a disk's free space and problems. A read-only disk is flagged only if etcd is down, because a systemd sandbox
-    makes every disk appear read-only.
+    """Add a disk's free space and any problems to the cell. A read-only disk is flagged only if etcd is down, because
+    every disk appears read-only from inside a systemd sandbox.
     """
     draft.add(f"{size_text(disk.available)} free on {disk.file_system}", is_unusual=disk.available < _LOG_FILE_BYTES)
     if disk.inodes_total and not disk.inodes_available:

@@ -66,8 +66,10 @@ def _syncs(member: Vitals, period: Period, *, is_slow: bool) -> CellDraft:
 
 
 def _add_earlier_stalls(draft: CellDraft, member: Vitals, members: Sequence[Vitals], *, is_unusual: bool) -> None:
-    """Add the slow fsyncs of the last hour to the displayed observations. `doctor` reports symptoms for the whole hour,
-    so showing only the last few seconds could appear to contradict those symptoms.
+    """Add the number of slow fsyncs in the last hour to the cell.
+
+    `doctor` reports symptoms from the whole hour. If the cell showed only the last few seconds, it could appear to
+    contradict that report.
     """
     if not (count := stalled_syncs(member, members)):
         return

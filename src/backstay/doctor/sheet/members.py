@@ -200,10 +200,10 @@ def _add_connections(draft: CellDraft, member: Vitals, facts: Facts) -> None:
 
 
 def _add_lost_connections(draft: CellDraft, member: Vitals, facts: Facts) -> None:
-    """Add the member's lost peer connections and failed messages to the fact sheet.
+    """Add the member's lost peer connections and failed peer messages to the cell.
 
-    Connections that were lost during a restart are ignored. Other lost connections are reported only if the cluster
-    also has a current symptom or an unhealthy member.
+    Lost connections are shown only if the cluster has a current symptom or an unhealthy member. Connections that were
+    lost during a restart are always ignored.
     """
     is_unusual = any(one.course is not Course.OVER for one in find_symptoms(facts.vitals))
     is_unusual = is_unusual or any(health.problem is not None for health in _asked(facts))

@@ -196,8 +196,10 @@ def _last_end(facts: Facts, member: Vitals | None, *, is_restarting: bool) -> Ce
 
 
 def log_draft(log: Log | None, member: Vitals | None) -> CellDraft:
-    """Build the cell of the `doctor` fact sheet that summarises etcd's log. For a running member, the last hour of the
-    log is taken from `member`. Otherwise, `log` is used, which contains the lines since etcd last served requests.
+    """Build the cell that summarises etcd's log in `doctor`'s table of observations.
+
+    For a running member, the summary covers the last hour (`member.log`). Otherwise, it covers the lines since etcd
+    last served requests (`log`).
     """
     draft = CellDraft()
     if member is not None and member.log is not None:

@@ -28,8 +28,8 @@ def is_needed(sheet: FactSheet, fault: Fault | None, *, cause: str, decision: st
 
 
 def step_beside(sheet: FactSheet, command: str) -> str:
-    """Return the command to suggest alongside the `doctor` fact sheet. Return an empty string if the command would only
-    print a log that the sheet already quotes.
+    """Return `command`, or an empty string if it would only print a log that is already quoted in `doctor`'s table of
+    observations.
     """
     return "" if reads_log(command) and quotes_logs(sheet) else command
 

@@ -105,8 +105,8 @@ def describe(server: ApiServerFacts) -> str:
 
 
 def is_started_in_vain(facts: Facts) -> bool:
-    """Check whether the API server is failing even though etcd is healthy and the API server's unit or the kubelet has
-    not been stopped.
+    """Check whether the API server is failing although it should be working: etcd is healthy, and the systemd unit or
+    kubelet that runs the API server has not been stopped.
     """
     server = facts.api_server
     return facts.serves and server is not None and not is_working(server.ready) and not _is_stopped(facts)
@@ -268,10 +268,10 @@ def _summary_of_unreached(facts: Facts) -> str:
 
 
 def _role_of_unreached(facts: Facts, proof: Finding) -> Role:
-    """Classify kubectl's failure to reach a ready API server as a timeout, unless kubectl was refused.
+    """Classify the case in which the API server is ready but kubectl cannot reach it.
 
-    While etcd is stalling, `/readyz` fails intermittently. One of doctor's two requests may then succeed while the
-    other fails.
+    Unless kubectl was refused, this is treated as a timeout. While etcd is stalling, `/readyz` fails intermittently, so
+    doctor's readiness check may succeed while its kubectl request fails.
     """
     result = facts.api_server.kubectl if facts.api_server is not None else None
     return Role.SYMPTOM if result is not None and result.is_refused else Role.TIMEOUT
@@ -291,9 +291,10 @@ def not_reached(facts: Facts, proof: Finding) -> Advice:
 
 
 def _role_of_unready(facts: Facts, proof: Finding) -> Role:
-    """Classify the failure of an API server that is not ready. It is a timeout if the readiness checks or the log
-    suggest that the API server may be waiting for etcd. Otherwise, it is a symptom, meaning a failure with an unknown
-    cause.
+    """Classify the failure of an API server that is not ready.
+
+    Return `TIMEOUT` if the readiness checks or the log suggest that the API server may be waiting for etcd. Otherwise,
+    return `SYMPTOM`, which means that the cause is unknown.
     """
     server = facts.api_server
     assert server is not None

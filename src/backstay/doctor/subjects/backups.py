@@ -138,7 +138,7 @@ def _without_backup(facts: Facts) -> Finding:
 
 
 def _unheld_suspicion(facts: Facts) -> Iterator[Finding]:
-    """Yield a finding if many keys have disappeared since the last backup and that backup has not been placed on hold yet."""
+    """Yield a finding if many keys have disappeared since the last backup, and no hold protects that backup from expiring yet."""
     if isinstance(earlier := facts.earlier, EarlierHistory) and earlier.suspected:
         if_intended = (
             "wait for the next backup, which will place the earlier backup on hold so that it cannot expire. Then "

@@ -158,13 +158,11 @@ def _needs_raft_snapshot(facts: Facts) -> bool:
 
 
 def _advice_to_keep_container(facts: Facts) -> str:
-    """Return a warning not to replace the container yet. A replacement would start without data, and could only join a
-    cluster that has quorum.
+    """Return a warning not to replace the container yet. The new container would start without data, and could rejoin
+    only if the other members have quorum.
 
-    The result is empty if:
-    * the other members are known to have quorum without this one;
-    * this member has no data to lose; or
-    * it is the only voting member.
+    Return an empty string if they are known to have quorum without this member. No warning is needed either if this
+    member has no data to lose or is the only voting member.
     """
     own, *others = state_of(facts).members
     voters = [other for other in others if not other.is_learner]
@@ -183,11 +181,11 @@ def _advice_to_keep_container(facts: Facts) -> str:
 
 
 def _store_with_the_data(facts: Facts) -> OtherStore | None:
-    """Return another data directory that has newer data than the one that etcd uses, or None.
+    """Return a data directory whose data is newer than the data that etcd is using, or None.
 
-    A restore can bump the revision without adding data, so a bumped revision does not make a directory newer. A
-    directory created by a restore is considered only as a last resort, when etcd is empty and there are no backups. If
-    this member and others are accepting requests, they are assumed to have the latest data.
+    A restore can bump the revision without adding data, so a higher revision does not show that a restored directory is
+    newer. Such a directory is returned only as a last resort, when etcd is empty and there are no backups. No directory
+    is returned while this member and others are accepting requests, because they are assumed to have the latest data.
     """
     if _unmounted_store(facts) is not None:
         return None
@@ -222,11 +220,10 @@ def _unmounted_store(facts: Facts) -> OtherStore | None:
 
 
 def _role_of_other_directory(facts: Facts, proof: Finding) -> Role:
-    """Decide whether another data directory is the cause of the problem or only a risk. It is only a risk while the
-    cluster is accepting requests.
+    """Decide whether a second data directory is the cause of an outage or only a risk.
 
-    However, it is still the cause if etcd is empty and the API server is down, because the API server must not start
-    against an empty etcd.
+    It is the cause if the cluster is not accepting requests. It is also the cause if etcd is empty and the API server
+    is down, because the API server must not be started against an empty etcd.
     """
     is_empty = facts.revision == FIRST_REVISION
     return Role.RISK if facts.serves and not (is_empty and facts.is_api_server_down) else Role.CAUSE
@@ -239,7 +236,9 @@ def _is_own(other: OtherStore, facts: Facts) -> bool:
 
 
 def _is_restored(facts: Facts) -> bool:
-    """Check whether etcd's data was restored from a backup. Only restored data can have more revisions than Raft entries."""
+    """Check whether etcd's data was restored from a backup. Each revision normally takes a Raft entry, so only restored
+    data can have a revision that is higher than its Raft index.
+    """
     if facts.own_answer is not None:
         return facts.own_answer.is_restored
     return isinstance(facts.stored, StoredFacts) and facts.stored.log.last.index < (facts.revision or 0)

@@ -124,8 +124,8 @@ def sync_latency(facts: Facts) -> Iterator[Finding]:
 
 @check("permissions", "permissions of the data and private keys")
 def permissions(facts: Facts) -> Iterator[Finding]:
-    """Report each private path whose mode grants access to other users. The finding is downgraded to a note if those
-    users cannot actually reach the contents.
+    """Report data and private keys whose permissions grant access to other users. If those users cannot actually reach
+    the contents, the finding has only the severity `NOTE`.
     """
     for private in facts.private_paths:
         if private.mode & 0o077:
@@ -177,10 +177,10 @@ def largest_directories(facts: Facts) -> Command:
 
 
 def _low_bytes(disk: DiskSpace, facts: Facts) -> float:
-    """Return the free space in bytes below which a disk is reported as low.
+    """Return the number of free bytes below which a disk is reported as low on space.
 
-    Backups do not respect the kubelet's eviction threshold, so the operator must be warned before a backup could cross
-    it.
+    A backup can take the disk below the kubelet's eviction threshold, so the limit includes a margin that warns the
+    operator before this can happen.
     """
     margin = max(EVICTION_MARGIN_SHARE * disk.total, _backup_bytes(facts) if disk.eviction_limit else 0)
     return max(FULL_BYTES, LOW_SHARE * disk.total, disk.eviction_limit + margin)
@@ -270,8 +270,8 @@ def closed_to_etcd(facts: Facts, proof: Finding) -> Advice:
     ids = ids_of(facts.root, etcd.user, etcd.group) if etcd is not None and facts.closed else None
     if ids is None:
         denied = _DENIED.search(proof.evidence)
-        # etcd checks that a directory is writable by creating `.touch` in it. If permission was denied, that file does
-        # not exist.
+        # etcd tests whether a directory is writable by creating `.touch` in it. That file does not exist if permission
+        # was denied, so inspect the directory instead.
         path = denied[1].removesuffix(".touch") if denied else facts.data_dir or "/"
         return Decision(proof.remedy, suggest(READ_ONLY, "sudo ls -ldZ {}", path))
     return service.repair(

@@ -126,7 +126,8 @@ def _restore_flag(backup: SavedBackup) -> Decision:
 def _find_other_key(backup: SavedBackup, groups: Sequence[ValueGroup]) -> Decision:
     """Ask the operator to find an encryption key that is not in any backup.
 
-    The automatic repair is unsafe because it restarts the API server, whose memory may hold the only copy of the key.
+    The usual automatic repair is not offered, because it restarts the API server, which may have the only copy of the
+    key in memory.
     """
     etcd_keys = [key_text(key) for group in groups for key in group.etcd_keys]
     if len(etcd_keys) > _MOST_NAMED:

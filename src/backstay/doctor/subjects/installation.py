@@ -125,8 +125,8 @@ def repair_open(facts: Facts, proof: Finding) -> Advice:
 
 
 def _role_of_pki(facts: Facts, proof: Finding) -> Role:
-    """Treat a partly replaced PKI as urgent. It can be mistaken for invalid certificates, and the repair for those
-    would do harm.
+    """Treat an unfinished replacement of the cluster's certificates as urgent, so that it is reported first. It could
+    otherwise be diagnosed as invalid certificates, and the repair for that diagnosis would do harm.
     """
     return Role.URGENT if facts.is_pki_half_changed else Role.RISK
 
@@ -141,8 +141,8 @@ def pki_not_restored(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.HOST, "recovery-open", RECOVERY_OPEN, role=Role.URGENT)
 def recovery_open(facts: Facts, proof: Finding) -> Advice:
-    """Suggest how to finish the interrupted recovery. If this host is stopped and waiting to join, the next step
-    depends on the state of the whole cluster.
+    """Suggest how to finish an interrupted recovery. If this host's etcd was stopped so that it can join the recovered
+    cluster, the advice depends on the state of the other hosts.
     """
     if facts.open_recovery == "--stand-by":
         return suggest(
@@ -153,8 +153,8 @@ def recovery_open(facts: Facts, proof: Finding) -> Advice:
     if facts.serving_peers:
         peer = facts.serving_peers[0]
         if peer.ids and facts.identity.node_id and facts.identity.node_id not in peer.ids:
-            # This member is not in the peer's member list, so the peer must belong to a different cluster than the old
-            # one.
+            # The peer does not list this member, so the peer is no longer part of the old cluster. Suggest joining its
+            # new cluster.
             return suggest(OWN, "sudo backstay recover --join {} --founder {}", peer.url, hex_id(min(peer.ids)))
         return recovery.restore(facts)
     alone = suggest(OWN, "sudo backstay recover{}", options("--gone", [peer.name for peer in facts.peers]))

@@ -43,9 +43,10 @@ this message before they join etcd, so a recent one does not show that they work
 FEWEST_REPEATS = 3
 """The number of elections or slow writes that indicates a problem. One or two are normal after startup."""
 FEWEST_KILLS = 2
-"""How many times etcd must be terminated by a signal before this is reported. A single signal may have been a
-deliberate stop. However, one signal is reported if the cgroup drivers do not match or systemd is still waiting for etcd
-to start.
+"""The number of times that etcd must be terminated by a signal before doctor reports it, because a single signal may
+have been a deliberate stop.
+
+One signal is enough if the cgroup drivers do not match, or if systemd is still waiting for etcd to start.
 """
 
 
@@ -58,8 +59,10 @@ _NEWEST = 200
 
 @check("last-words", "the etcd log")
 def etcd_log(facts: Facts) -> Iterator[Finding]:
-    """Report the latest etcd log line that matches a known cause. If there is none, report repeated symptoms or the
-    latest error. For a healthy cluster, report only terminations by a signal.
+    """Search etcd's log for the cause of a failure.
+
+    Report the latest line that matches a known cause. If there is none, report recurring problems, such as slow writes
+    or elections, or the latest error. If the cluster is healthy, only check whether signals have been terminating etcd.
     """
     if not isinstance(log := facts.log, Log):
         return

@@ -238,10 +238,10 @@ def _outdated_address(facts: Facts) -> SetPeerUrls | None:
 
 
 def _role_of_break(facts: Facts, proof: Finding) -> Role:
-    """Treat a history break as the cause if etcd is healthy and the API server is down.
+    """Decide whether etcd's data loss is the cause of an outage or only a risk.
 
-    The data must be restored first, because starting the API server after data loss makes the nodes terminate their
-    pods.
+    It is the cause if etcd is healthy and the API server is down. The data must then be restored before the API server
+    is started, or the nodes would terminate their pods.
     """
     return Role.CAUSE if facts.serves and facts.is_api_server_down else Role.RISK
 
@@ -284,9 +284,9 @@ def other_history(facts: Facts, proof: Finding) -> Advice:
 
 
 def _join_or_ask(facts: Facts, proof: Finding) -> Advice:
-    """Advise rejoining the cluster, or ask the operator if the other members cannot be located.
+    """Advise rejoining the cluster, or leave the decision to the operator if the other members cannot be located.
 
-    The log shows that other members exist, so this host must not restore a backup by itself.
+    This host must not restore a backup independently, because its log shows that the cluster has other members.
     """
     if facts.serving_peers or facts.peers or (facts.server is not None and facts.server.joins):
         return recovery.restore(facts)
@@ -408,7 +408,9 @@ def learner_not_started(facts: Facts, proof: Finding) -> Advice:
 
 
 def address_repair(facts: Facts) -> Repair | None:
-    """Return a repair that updates the local member's peer URL, or `None` unless `_outdated_address` reports it as outdated."""
+    """Return a repair that updates the local member's peer URL in the member list, or `None` if the URL is not known to
+    be outdated.
+    """
     step = _outdated_address(facts)
     return Repair("update this member's peer URL in the member list", (step,)) if step is not None else None
 

@@ -100,7 +100,7 @@ def addresses(facts: Facts) -> Iterator[Finding]:
 def _unresolved_client_names(facts: Facts) -> tuple[str, ...]:
     """Return the host names in etcd's advertised client URLs that do not resolve.
 
-    Return no names if doctor connected to etcd and found it unhealthy, because etcd's health is then the more important
+    The result is empty if doctor reached etcd and found it unhealthy, because an unhealthy etcd is the more important
     problem.
     """
     etcd = facts.installation
@@ -225,8 +225,8 @@ def _listener_of_old_process(facts: Facts) -> Listener | None:
 
 
 def is_address_absent(facts: Facts) -> bool:
-    """Check whether the address that etcd failed to bind may still be missing from this host. If etcd runs in a
-    container whose network is unknown, assume that the address is missing.
+    """Check whether this host still does not have the IP address that etcd failed to bind. If this cannot be
+    determined, for example because etcd runs in a container with an unknown network, return True.
     """
     etcd = facts.installation
     if not facts.addresses or (etcd is not None and etcd.image and etcd.manifest is None):
@@ -247,10 +247,11 @@ def _uses_names(facts: Facts) -> bool:
 
 
 def _listed_with_other_scheme(facts: Facts) -> str:
-    """Detect an HTTP/HTTPS mismatch in the peer URL that the stored member list has for the local member.
+    """Return this member's peer URL from the stored member list if it has the wrong scheme (HTTP or HTTPS), or an empty
+    string otherwise.
 
-    Return that URL if its address is the advertised one but etcd does not listen with its scheme. Otherwise, return an
-    empty string.
+    The scheme is wrong if the URL has the address that etcd advertises, but etcd is not configured to listen with that
+    scheme.
     """
     members = facts.stored.members if isinstance(facts.stored, StoredFacts) else ()
     listed = [url for member in members if member.id == facts.identity.node_id for url in member.peer_urls]
@@ -324,14 +325,14 @@ def address_not_here(facts: Facts, proof: Finding) -> Advice:
 
 
 def _of_copied_settings(facts: Facts, wrong: str) -> dict[str, str]:
-    """Return corrected flags if the configuration was copied from another member. `wrong` is that member's address in
-    `--initial-cluster`.
+    """Return corrected flags if this host's configuration was copied from another member. `wrong` is the address that
+    was copied, which `--initial-cluster` assigns to the other member.
     """
     listed = {host_of(url): name for name, url in initial_cluster(facts.flags)}
     here = next((host for host in listed if host in facts.addresses and not is_loopback(host)), "")
     members = facts.stored.members if isinstance(facts.stored, StoredFacts) else ()
     is_own = any(m.id == facts.identity.node_id and wrong in map(host_of, m.peer_urls) for m in members)
-    # If `wrong` is this member's own stored peer address, the configuration was not copied. Instead, the hosts have
+    # If the stored member list assigns the address to this member, the configuration was not copied: the hosts have
     # swapped addresses.
     if not here or wrong not in listed or is_own:
         return {}

@@ -90,8 +90,8 @@ def processes(facts: Facts) -> Iterator[Finding]:
         if own[0].has_other_network and etcd.uses_host_network:
             evidence = f"process {own[0].pid} is not running in the host network namespace"
             found = ETCD_NOT_LISTENING.at(str(etcd), evidence, remedy=_SHARE_THE_NETWORK)
-        # If etcd is listening, it may be healthy, with a firewall blocking only doctor's connection. In that case,
-        # report only a warning unless the log shows an unfinished startup.
+        # An etcd that is listening may be healthy, because a firewall may be blocking only doctor's connection.
+        # Downgrade the finding to a warning in that case, unless the log shows that etcd has not finished starting.
         is_proven = not listens or any(map(BEGINS.search, facts.lines))
         yield found if is_proven else replace(found, severity=Severity.WARNING)
 

@@ -253,11 +253,11 @@ def not_started(facts: Facts, proof: Finding) -> Advice:
 
 
 def _role_of_silence(facts: Facts, proof: Finding) -> Role:
-    """Decide what an unreachable member means for the diagnosis.
+    """Classify an unreachable member for the diagnosis.
 
-    * If the member is running but has run out of file descriptors, it is treated as a timeout.
-    * Otherwise, if the cluster has a leader and the API server does not use the member, it is only a risk.
-    * In all other cases, it is a symptom of an outage.
+    A member that is running but has run out of file descriptors is classified as a timeout. Any other member is only a
+    risk if the cluster has a leader and the API server does not use that member. Otherwise, it is a symptom of an
+    outage.
     """
     is_running = proof.severity is Severity.WARNING
     if is_running and any(one.sign is Sign.OPEN_FILES for one in find_symptoms(facts.vitals)):

@@ -166,7 +166,9 @@ def upgrade(facts: Facts) -> Iterator[Finding]:
 
 
 def _unsafe_origin(release: str) -> Iterator[Finding]:
-    """Warn if upgrading from `release` is unsafe. Outside the upgrade check, these bugs are reported only as notes."""
+    """Yield a warning for each known bug that makes it unsafe to upgrade from the etcd version `release`. When no
+    upgrade is being checked, these bugs have only the severity `NOTE`.
+    """
     version = version_numbers(release)
     for defect in DEFECTS:
         if defect.story in (_TOO_OLD_FOR_3_6, _TOO_OLD_FOR_3_7) and defect.first <= version < defect.fixed:

@@ -53,9 +53,9 @@ def saved_files(facts: Facts) -> Iterator[Finding]:
 def _missing(facts: Facts) -> list[MissingFile]:
     """Return the missing files that should be restored from a backup.
 
-    The list is empty if a manifest was only moved or a recovery is unfinished, because other rules handle those cases.
-    It is also empty if restoring the files would start the API server against an empty etcd, which would make the nodes
-    stop their pods.
+    Files are not restored if that would start the API server against an empty etcd, because the nodes would then stop
+    their pods. The list is also empty if a manifest was only moved or a recovery is unfinished, because other rules
+    handle those cases.
     """
     if facts.backup_with_files is None or facts.open_recovery:
         return []
@@ -139,8 +139,10 @@ def _advise(facts: Facts, proof: Finding) -> Advice:
 
 
 def _mismatched_pairs(backup: SavedBackup, facts: Facts) -> Iterator[tuple[str, str]]:
-    """Yield the certificate and private key pairs that would not match after a restore. Each pair consists of the path
-    of the missing file and the path of its counterpart, which is still on the host.
+    """Find the certificates and private keys that would not match after the missing files are restored.
+
+    For each mismatch, yield the path of the file to be restored and the path of the key or certificate that is still on
+    the host.
     """
     saved = {file.listed.path: file.content for file in backup.files or ()}
     missing = {file.path for file in facts.missing_files}

@@ -92,9 +92,10 @@ def _is_overdue(certificate: CertificateFile, now: datetime) -> bool:
 
 
 def _unloaded_authority(facts: Facts) -> Path | None:
-    """Return the CA file that may explain why etcd is rejecting a certificate, because the file has changed since etcd
-    started. The rejected certificate can belong to this host's client or to another member. Return None if no
-    certificate is being rejected.
+    """Return the CA file that etcd may need to reload, or None.
+
+    A file is returned if it has changed since etcd started and etcd is rejecting a certificate, either from this host's
+    client or from another member.
     """
     etcd = facts.installation
     if etcd is None or facts.live is None or facts.options is None or not are_valid(facts):
@@ -276,7 +277,9 @@ not_loaded_by_api_server = rule(
 
 @rule(Link.PROCESS, "certificate-not-loaded", AUTHORITY_NOT_LOADED, explains=(CERTIFICATE_ISSUER, CERTIFICATE_REFUSED))
 def old_authority(facts: Facts, proof: Finding) -> Advice:
-    """Restart etcd. If etcd is among the static pods that are known to use old certificates, restart all of those pods."""
+    """Restart etcd so that it loads the current CA. If etcd is a static pod that is known to use old certificates, also
+    restart the other static pods that use old certificates.
+    """
     assert facts.installation is not None
     if ETCD in facts.outdated_pods:
         return not_loaded.advise(facts, proof)

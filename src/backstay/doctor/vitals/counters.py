@@ -103,7 +103,9 @@ class Period:
     gain: Counters
     is_since_start: bool = False
     open_requests: Mapping[str, int] = field(default_factory=dict)
-    """The number of in-flight requests per gRPC method: the lower of the counts at the start and the end of the period."""
+    """The number of in-flight requests per gRPC method. They are counted at the start and at the end of the period, and
+    the lower count is used.
+    """
     is_catch_up: bool = False
     """Whether the snapshots taken during this period were for the change archive rather than for a backup. When
     archiving falls behind, it downloads a snapshot to catch up.

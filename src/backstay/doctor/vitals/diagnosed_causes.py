@@ -172,8 +172,10 @@ def _slow_disk(member: Vitals, members: Sequence[Vitals]) -> DiagnosedCause | No
 
 
 def stalled_syncs(member: Vitals, members: Sequence[Vitals]) -> int:
-    """Count the fsyncs on `member` that took over a second in the last hour, using its log or, if that is unavailable,
-    its metrics. Defragmentations are excluded, as are backups if the metrics are used.
+    """Count the fsyncs on `member` that took over a second in the last hour, excluding those during a defragmentation.
+
+    The count is taken from the log. If the log is unavailable, the metrics are used instead, and periods in which a
+    backup ran are excluded too.
     """
     if member.log is not None:
         return len(delays_of(member, members, EventKind.SLOW_SYNC))
@@ -182,11 +184,11 @@ def stalled_syncs(member: Vitals, members: Sequence[Vitals]) -> int:
 
 
 def _stalls_in_turn(member: Vitals, members: Sequence[Vitals]) -> Course | None:
-    """Detect stalled fsyncs that affect `member` and at least one other member. Return whether the stalls are ongoing,
-    recurring or recent in the cluster as a whole, or `None` if there were too few or they have stopped.
+    """Detect fsync stalls that affect both `member` and at least one other member. Return whether the stalls are
+    ongoing, recurring or recent, or `None` if there were too few or they have stopped.
 
-    A stalled leader loses its leadership, so the next stall hits the new leader. Stalls are therefore counted across
-    members, as symptoms are.
+    The stalls of all members are counted together, as they are for symptoms. This is because a stalled leader loses its
+    leadership, so the next stall hits a different member.
     """
     counts = [stalled_syncs(one, members) for one in members]
     if not stalled_syncs(member, members) or sum(map(bool, counts)) < 2 or sum(counts) < REPEATS:

@@ -63,8 +63,8 @@ def episodes_of(events: Iterable[Event]) -> list[list[Event]]:
 
 
 def repeats(events: Sequence[Event], members: Sequence[Vitals]) -> int:
-    """Count how often the problem in `events` has occurred, treating each episode (a group of events) as one
-    occurrence. Episodes that began just after the start of a backup are not counted.
+    """Count how many times the problem in `events` has occurred. Events that are close together count as one
+    occurrence. An occurrence is ignored if it began just after a backup started.
     """
     return sum(not backups_during(episode[:1], (), members) for episode in episodes_of(events))
 
@@ -78,8 +78,8 @@ def course_of_events(events: Sequence[Event], now: float, members: Sequence[Vita
 
 
 def course_of_periods(periods: Sequence[Period], member: Vitals) -> Course:
-    """Classify a problem as recurring, recent or over. `periods` are the intervals in which the metrics show the
-    problem. Metrics do not show when in an interval it occurred, so the log is used for that if possible.
+    """Classify a problem as recurring, recent or over, given the sampling `periods` in which the metrics show it. The
+    metrics do not show when the problem occurred within a period, so the time is taken from the log if possible.
     """
     if sum(not period.has_backup for period in periods) >= REPEATS:
         return Course.REPEATED

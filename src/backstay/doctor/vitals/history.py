@@ -26,9 +26,10 @@ MOST_SAMPLES = 150
 
 _SPACING_SECONDS = 240
 _CATCH_UP_CHANGES = 500
-"""The minimum number of changes in one period that suggests that the change archive was catching up. The archive
-requests a snapshot when its backlog is large. This value is half of that backlog size, because a backlog can span two
-periods.
+"""The minimum number of changes in one sampling period that suggests that continuous archiving had to catch up.
+
+When archiving falls far behind, it downloads a snapshot. This threshold is half of the backlog that triggers the
+download, because the backlog can be spread over two periods.
 """
 _BACKUP_LEAD_SECONDS = 30
 """The maximum delay between a backup's recorded start time and its snapshot request."""

@@ -109,8 +109,8 @@ class RecentLog:
     complaint: Complaint | None = None
     fatal: Complaint | None = None
     restarts: int = 0
-    """The number of times that the kubelet or systemd has restarted etcd. The count does not show when the restarts
-    happened, so it is set to 0 if the log already shows when they began.
+    """The number of times that the kubelet or systemd has restarted etcd. This count has no timestamps, so it is used
+    only if the log may not go back to the first of the restarts. Otherwise, it is 0.
     """
 
 

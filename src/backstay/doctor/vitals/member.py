@@ -78,8 +78,8 @@ class Vitals:
 
     @property
     def last_hour(self) -> list[Period]:
-        """The periods that lie entirely within the last hour and ended after the last repair. Longer periods are
-        excluded because their counters may include much older events.
+        """The sampling periods that lie entirely within the last hour and ended after the last repair. A period that
+        began earlier is excluded, because its counters may include much older events.
         """
         recent = (period for period in self.periods if self.now - HOUR <= period.start <= period.end)
         return [period for period in recent if period.end > self.repaired]

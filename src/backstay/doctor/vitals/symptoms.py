@@ -114,8 +114,8 @@ def restarts_of(member: Vitals, members: Sequence[Vitals]) -> Symptom | None:
 
 
 def quick_restarts(member: Vitals) -> int:
-    """Return the number of restarts if `member` is currently restarting in quick succession, or 0 otherwise. This
-    reveals repeated restarts before they are reported as a symptom.
+    """Return the number of restarts if `member` is currently restarting in quick succession, or 0 otherwise. This can
+    detect a crash loop before there are enough restarts to report it as a symptom.
     """
     ends = member.events(EventKind.CRASH, EventKind.STOP)
     is_fresh = bool(ends) and member.now - ends[-1].time < SHORT_LIFE_SECONDS
@@ -140,8 +140,8 @@ def _count_restarts(member: Vitals) -> int:
 def _restarts_in_metrics(member: Vitals, members: Sequence[Vitals]) -> Symptom | None:
     """Detect repeated restarts from the metrics.
 
-    Without a log, a restart may have been planned. Rolling restarts are discounted because they restart all members
-    equally often.
+    The metrics do not show whether a restart was planned. If all members restarted equally often, rolling restarts are
+    the likely cause, so more restarts are needed before they are reported.
     """
 
     def starts(of: Vitals) -> int:
@@ -168,8 +168,8 @@ def _failed_start(member: Vitals) -> Symptom | None:
     """
     fatal = member.log.fatal if member.log is not None else None
     served = [event.time for event in member.events(EventKind.SERVING)]
-    # This symptom requires evidence that the old process is responding. It is not enough to know that the pod is
-    # running, for example.
+    # Require evidence from the log or the metrics that the old etcd process is serving requests. A running pod, for
+    # example, is not enough.
     if not served and member.reading is None:
         return None
     if fatal is None or fatal.last <= max(
@@ -224,8 +224,8 @@ def slow_syncs(gain: Counters) -> str:
     """Describe excessive fsync or commit latency, or return an empty string. The slower the fsyncs, the fewer are
     needed to report them.
     """
-    # Columns: number of slow fsyncs, their latency threshold in seconds, and the minimum number and fraction to
-    # report.
+    # Each row is a rule: the observed number of slow fsyncs, the latency in seconds that they exceeded, and the minimum
+    # number and fraction of slow fsyncs at which the rule applies.
     limits = (
         (gain.syncs_over_250ms, 0.25, 5, 0.1),
         (gain.syncs_over_250ms, 0.25, 20, 0.01),
@@ -254,7 +254,8 @@ def _slowest_method(period: Period) -> str:
 def _failures(period: Period) -> str:
     """Describe the failed requests in `period`, or return an empty string.
 
-    etcd counts client disconnects as failed writes, so a small number is reported only if there were also delays.
+    etcd also counts a write as failed if the client disconnects. A few failed writes are therefore reported only if
+    etcd also showed signs of delay.
     """
     gain = period.gain
     for method, failed in Counter(gain.failed_requests).most_common():
@@ -354,8 +355,8 @@ def elections_of(members: Sequence[Vitals]) -> Symptom | None:
         disconnects = sum(sum(period.gain.disconnects.values()) for period in periods)
         returns = max(returns, logged[EventKind.PEER_CONNECTED], disconnects)
     if count < REPEATS and count <= returns:
-        # Ignore elections that restarts can explain. If a member's metrics are unavailable, a new peer connection is
-        # the only sign that it restarted, so those connections count as restarts.
+        # Ignore these elections, because restarts can explain them. Each new peer connection is counted as a restart,
+        # because it is the only sign of a restart for a member whose metrics are unavailable.
         return None
     course = Course.REPEATED if count >= REPEATS else Course.OVER
     return Symptom(Sign.ELECTIONS, "", f"{counted(count, 'election')} in the last hour", course)

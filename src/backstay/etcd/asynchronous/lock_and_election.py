@@ -39,11 +39,14 @@ class AsyncCandidate:
         return Compare.create_revision(self.key, "=", self.revision)
 
     async def enter(self, value: bytes = b"", *, wait_seconds: float | None = None) -> Header:
-        """Write this candidate's key, wait until it is the oldest, and return the response header at that point.
+        """Acquire the lock or win the election, by writing this candidate's key and waiting until it is the oldest.
+        Return the response header at that point.
 
-        Every step is idempotent, so the wait survives member failures. Once the lock is acquired, deleting the key
-        terminates the session. Raises `WaitTimeout` after `wait_seconds`, `SessionEnded` if the session is lost, or any
-        non-retryable client error.
+        Every step is idempotent, so the wait survives member failures. If the key is deleted after the lock has been
+        acquired, the session is terminated.
+
+        Raises `WaitTimeout` after `wait_seconds`, `SessionEnded` if the session is lost, or any non-retryable client
+        error.
         """
         ends = math.inf if wait_seconds is None else time.monotonic() + wait_seconds
         while not self.session.is_over:
@@ -94,9 +97,11 @@ class AsyncCandidate:
         return await self.session.client.kv.txn((self.is_there,), (Operation.range(self.key, count_only=True),))
 
     async def _advance(self, value: bytes, ends: float) -> Header | None:
-        """Make one attempt to acquire the lock or win the election. If this candidate is first in the queue, return the
-        response header. Otherwise, wait for the candidate ahead of it, at most until the deadline (`ends`), and return
-        `None`.
+        """Make one attempt to acquire the lock or win the election. Return the response header on success, or `None`
+        otherwise.
+
+        If another candidate is ahead in the queue, wait until its key is deleted or the deadline `ends` has passed
+        before returning.
         """
         self.revision = self.revision or await self._write_key(value)
         before = Operation.range(

@@ -83,8 +83,8 @@ class HeaderReader:
 
     def __init__(self) -> None:
         self._earlier: list[bytes] = []
-        """The header blocks that were decoded by a lookup in `USUAL`, bypassing the HPACK decoder. HPACK is stateful,
-        so they must be replayed into the decoder before it decodes any other block.
+        """The header blocks that were looked up in the table of common blocks (`USUAL`) instead of being decoded. HPACK
+        is stateful, so the decoder must process them before it can decode any other block.
         """
         self._decode: Callable[[bytes], dict[bytes, bytes]] | None = None
 

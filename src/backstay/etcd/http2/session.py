@@ -63,7 +63,7 @@ class Call:
         self.window = 0
         """The receive window of this call if `widen_window` has enlarged it, or 0 otherwise."""
         self.at_second_answer: bytes | None = None
-        """A request message to send on this call as soon as the server's second response message starts to arrive."""
+        """A request to send on this call as soon as the second response starts to arrive."""
 
     def read_in_pieces(self, *, at_second_answer: bytes | None = None) -> None:
         """Deliver each message in chunks as it arrives, followed by `END_OF_MESSAGE`. Call this before sending the
@@ -369,7 +369,9 @@ class Session:
                 self.send(call, message, is_last=False)
 
     def _widen(self, call: Call) -> None:
-        """Send a WINDOW_UPDATE for `call` if one is due, unless the caller still has a full window of unread messages."""
+        """Send a WINDOW_UPDATE once `call` has used a quarter of its receive window. The update is withheld while a
+        full window of messages is still unread.
+        """
         window = call.window or self._call_window
         if call.unacknowledged >= window // 4 and call.unread < window and call.stream in self._calls:
             self.out += frames.window_update(call.stream, call.unacknowledged)

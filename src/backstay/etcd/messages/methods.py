@@ -1,8 +1,10 @@
 """The table of etcd's RPC methods: path, message types, timeout and whether a call can be retried.
 
-`repeatable` matches etcd's own client. If an endpoint is unavailable, a repeatable call is retried on another endpoint.
-Other calls, apart from some lease grants (see `may_repeat`), are retried only if the first attempt is known not to have
-been sent. Snapshot responses are left as raw bytes.
+A method is marked `repeatable` if etcd's own client retries it. If an endpoint is unavailable, such a call is retried
+on another endpoint, as are some lease grants (see `may_repeat`). Any other call is retried only if the first attempt is
+known not to have been sent.
+
+Snapshot responses are not parsed, but left as raw bytes.
 """
 
 from collections.abc import Callable

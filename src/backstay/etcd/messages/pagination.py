@@ -29,14 +29,15 @@ _WINDOW_KEYS = 2000
 """The target number of keys per window. Counting this many keys costs etcd about as much as one extra request."""
 _MOST_WINDOW_KEYS = 5 * _WINDOW_KEYS
 _WINDOW_VALUES = 750
-"""The target number of keys per window (the key range of one request) when values are read too. It is lower than for
-keys alone, because a page with values contains fewer keys.
+"""The number of keys that the key range of one request should contain when values are read too. It is lower than for a
+keys-only read, because fewer keys fit in a page with values.
 """
 _MOST_WINDOW_VALUES = 3 * _WINDOW_VALUES
 _GROWTH_BITS = 4
-"""How quickly the key range of a request (the window) grows if it contained too few keys, in bits. Faster growth would
-cross an empty part of the key space in fewer requests. However, it would also overshoot further, so etcd would have to
-count more keys.
+"""The base-2 logarithm of the factor by which the requested key range is widened if it contained too few keys.
+
+A larger factor would cross empty parts of the key space in fewer requests. However, the range would overshoot further,
+so etcd would have to count more keys.
 """
 
 
@@ -71,10 +72,10 @@ class PageReader:
         return range_request(self._key, self._options | bounds)
 
     def accept(self, response: RangeResult) -> RangeResult | None:
-        """Process a response and return it as the next page. Its `count` and `more` are adjusted to describe the rest
-        of the whole range, rather than only the part that was requested.
+        """Convert a response to the next page of results.
 
-        Return `None` if that part was empty and more keys follow.
+        A request may cover only part of the key range, so the page's `count` and `more` are adjusted to describe the
+        whole remaining range. Return `None` if the response is empty and the read is not finished.
         """
         self._revision = self._revision or response.header.revision
         if self._window_end == self._range_end:
@@ -105,7 +106,11 @@ class PageReader:
 
 
 class _Window:
-    """The width of the key range for the next request. Keys are treated as binary fractions, and the width is `2 ** -_bits`."""
+    """The width of the key range for the next request.
+
+    To measure distances between keys, each key is read as a binary fraction between 0 and 1. On that scale, the width
+    is `2 ** -_bits`.
+    """
 
     def __init__(self, keys: int, most_keys: int) -> None:
         self.keys = keys
@@ -114,8 +119,8 @@ class _Window:
         self._was_too_wide = True
 
     def end_after(self, key: bytes) -> bytes | None:
-        """Return the end of the key range (window) to request, starting at `key`. Return None if the range would extend
-        past the last possible key.
+        """Return the `range_end` for a request that starts at `key`, or None if the range would extend past the last
+        possible key.
         """
         length = math.ceil(self._bits / 8)
         end = _number(key, length) + (1 << (8 * length - self._bits))
@@ -137,8 +142,9 @@ class _Window:
 
 
 def _bits_for_density(page: RangeResult, keys: int) -> int:
-    """Estimate how wide a key range must be to contain `keys` keys, assuming that they are as densely spaced as in
-    `page`. The result is a number of bits, which stands for a width of `2 ** -bits` (see `_Window`).
+    """Estimate the width of a key range that contains `keys` keys, assuming the same key density as in `page`.
+
+    The result is an exponent: the width is `2 ** -result` on the scale that `_Window` uses.
     """
     first = page.items[0].key
     last = page.items[-1].key

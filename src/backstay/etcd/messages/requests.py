@@ -14,7 +14,9 @@ FROM_KEY = b"\x00"
 
 
 def prefix_end(prefix: bytes) -> bytes:
-    r"""Return the `range_end` that selects all keys with `prefix`. For an empty prefix, use `\x00` as the start key."""
+    r"""Return the `range_end` that selects all keys with `prefix`. If the prefix is empty, the caller must use `\x00` as
+    the start key.
+    """
     return after_prefix(prefix) or FROM_KEY
 
 

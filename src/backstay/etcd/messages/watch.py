@@ -47,8 +47,10 @@ class Event(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class WatchBatch:
-    """The events in one watch response. An empty batch is a progress notification: all events up to `header.revision`
-    have been delivered, unless an older etcd sent it in response to a progress request (see
+    """The events in one watch response.
+
+    An empty batch is a progress notification, which means that all events up to `header.revision` have been delivered.
+    Older etcd versions do not guarantee this for a notification that the client requested (see
     `reports_progress_in_order`).
 
     If `is_fragment` is true, the next batch may contain more events from the same revision.
@@ -72,13 +74,13 @@ class WatchRequest:
     `fragment` allows etcd to split responses larger than about 2 MiB. `progress_notify` requests periodic progress
     notifications while the watch is idle, by default every 10 minutes.
 
-    With `sealed`, a `backstay serve` instance that uses encryption at rest sends values in their encrypted form. The
-    watch then stops when the encryption keys change or, in backstay 0.2 and earlier, at the latest revision. Other
+    `sealed` asks the embedded server (`backstay serve`) not to decrypt values that it has encrypted at rest. Such a
+    watch stops when the encryption keys change. In backstay 0.2 and earlier, it stops at the latest revision. Other
     servers ignore this option.
 
     `follows_progress` is intended for long-lived watches. While the watch is idle, the client requests progress
-    notifications so that it can resume even after older revisions are compacted. It also switches away from a member
-    that has lost its leader.
+    notifications so that it can resume even after older revisions are compacted. The client also switches to another
+    member if the current one loses its leader.
     """
 
     key: bytes

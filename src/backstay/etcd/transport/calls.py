@@ -118,8 +118,8 @@ class Caller:
 
     def close(self) -> None:
         """Close all connections. Safe to call more than once."""
-        # Set the flag first, because `link` checks it after connecting and could otherwise leave a new connection
-        # open.
+        # Set `_is_closed` before closing the connections. `link` checks this flag after connecting, so a connection
+        # that is being opened concurrently is closed too.
         self._is_closed = True
         links, self._links = list(self._links.values()), {}
         for link in links:
@@ -220,8 +220,10 @@ class Caller:
         raise self._failure(problems, methods.AUTHENTICATE.name)
 
     def link(self, endpoint: Endpoint, *, has_choice: bool = False) -> Link:
-        """Return a connected `Link` to `endpoint`. If an endpoint that has responded before refuses the connection,
-        keep retrying, unless there is another endpoint to try.
+        """Return a connected `Link` to `endpoint`.
+
+        A refused connection is retried if the endpoint has responded before and there is no other endpoint to try
+        (`has_choice`).
 
         Raises `EndpointUnreachable`, `EndpointTls`, `CredentialsUnreadable` or `CredentialsInvalid`. A failure takes at
         most the dial timeout plus the time needed to diagnose it.
@@ -257,8 +259,10 @@ class Caller:
             self.connected(None)
 
     def forget_token(self, used: str) -> bool:
-        """Discard the token `used`, unless it has already been replaced, so that the next call authenticates again.
-        Return whether a user is configured.
+        """Discard the auth token so that the next call authenticates again. `used` is the token that was rejected; if
+        it has already been replaced, the new token is kept.
+
+        Return whether the client has a user to authenticate as.
         """
         if self.options.credentials.user and self._token == used:
             self._token = None
@@ -295,8 +299,10 @@ class Caller:
         return True
 
     def _failure(self, problems: dict[Endpoint, errors.BackstayError], name: str) -> errors.BackstayError:
-        """Return the error for a call that failed on every endpoint. If members had no leader and `requires_leader` is
-        not set, report a timeout, as would happen with a single endpoint.
+        """Return the error for a call that failed on every endpoint.
+
+        Without `requires_leader`, a call to a single member that has no leader times out. For consistency, a missing
+        leader is also reported as a timeout if there are several endpoints.
         """
         leaderless = [str(endpoint) for endpoint, problem in problems.items() if problem.why == NO_LEADER]
         if len(problems) == 1 or not leaderless or self.options.requires_leader:

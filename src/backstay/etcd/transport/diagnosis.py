@@ -148,8 +148,8 @@ def _speaks_tls(endpoint: Endpoint) -> bool:
     try:
         return bool(_certificate(endpoint))
     except ssl.SSLError as problem:
-        # A TLS alert also shows that the server uses TLS, since in TLS 1.2 it may demand a client certificate. Other
-        # errors indicate plaintext.
+        # A TLS 1.2 server may abort the handshake with an alert because it requires a client certificate. Such an alert
+        # still shows that the server uses TLS, whereas other errors indicate plaintext.
         return "alert" in str(problem).lower() and "protocol version" not in str(problem).lower()
     except OSError:
         return False

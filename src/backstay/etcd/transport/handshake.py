@@ -45,9 +45,11 @@ def open_wire(
     """Connect to `endpoint` and complete the HTTP/2 handshake. Raises `OSError`, `ssl.SSLError` or `NoGreeting` on
     failure.
 
-    If `waits` is set, keep retrying for `seconds`, because a member that worked before may be restarting. TLS and DNS
-    errors are not retried. Before a TCP connection, an audit event is emitted so that a lab's audit hook can block
-    addresses outside the lab.
+    Set `waits` for a member that has responded before and may be restarting. Failed attempts are then retried for up to
+    `seconds`, except after a TLS or DNS error.
+
+    A Python audit event is emitted before a TCP connection is opened, so that a test environment can block connections
+    to outside addresses.
     """
     if not endpoint.is_unix:
         sys.audit("backstay.connect", endpoint.host, endpoint.port)
@@ -67,7 +69,9 @@ def open_wire(
 
 
 def _may_be_balanced(endpoint: Endpoint) -> bool:
-    """Check whether a retry could reach a different server. On localhost, a refused connection means that nothing is listening."""
+    """Check whether `endpoint` may be a load balancer, so that a retry could reach a different server. This is ruled
+    out for Unix sockets and localhost, where a refused connection means that nothing is listening.
+    """
     return not endpoint.is_unix and endpoint.host not in ("127.0.0.1", "::1", "localhost")
 
 

@@ -30,8 +30,8 @@ class Extension:
     """The new leaf pages of the extended bucket."""
     meta: Meta
     passing_pages: int
-    """The number of added pages other than the new leaf pages in `leaves`. The next append to the database normally
-    frees these pages again.
+    """The number of added pages, excluding the new leaf pages of the extended bucket (`leaves`). These pages are
+    normally in use only until the next append.
     """
 
     @property
@@ -45,8 +45,8 @@ class Extension:
         return layout.encode_meta_pages(self.meta)
 
     def next_meta_page(self, database: Database) -> tuple[int, bytes]:
-        """Return the offset and content of the meta page that commits the appended pages when it is written into the
-        existing file of `database`.
+        """Return the file offset and content of the meta page that commits the append. Write it into the existing file
+        of `database`.
         """
         number = 1 if database.metas[0] is database.meta else 0
         # bbolt writes transaction N to meta page N % 2. Choose the transaction ID so that bbolt's next transaction
@@ -61,9 +61,12 @@ def extend(
 ) -> Extension:
     """Extend a database by appending items to one bucket and replacing the contents of all other buckets.
 
-    `grown` is the name of the bucket to append to, and the callback `write` writes its new items. `others` contains the
-    new contents of the other buckets. The bytes to append to the file of `database` are written to `sink`. Raises
-    `FormatError` for invalid data.
+    * `grown` is the name of the bucket to append to.
+    * `write` is a callback that writes that bucket's new items.
+    * `others` contains the new contents of the other buckets.
+    * `sink` receives the bytes to append to the database file.
+
+    Raises `FormatError` for invalid data.
     """
     begin = database.meta.high_water
     writer = PageWriter(sink, database.page_size, begin)

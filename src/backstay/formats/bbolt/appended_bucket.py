@@ -1,7 +1,7 @@
-"""Support for append-only buckets, in which existing items do not change and new items sort after them.
+"""Fast rebuilding of append-only buckets, in which existing items do not change and new items sort after them.
 
-`build` produces the same pages as for any other input, but much faster, because it copies unchanged leaf pages
-verbatim. Only the last leaf can receive new items.
+Only the last leaf of such a bucket can receive new items, so `build` copies the other leaf pages verbatim. The output
+is the same as if it had written every item individually.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -56,8 +56,9 @@ class Grown:
     def feed(self, take_leaves: Callable[[list[int]], int | None], take_item: Callable[[bytes, bytes], bool]) -> bool:
         """Pass all items to the Rust extension and return whether it accepted them all.
 
-        Whole leaves are passed by page number. If the extension rejects a leaf, its items are passed individually.
-        `take_leaves` returns the number of leaves that it accepted, or `None` if it cannot continue.
+        Leaves are first passed whole, by page number, to `take_leaves`. It returns the number of leaves that it
+        accepted, or `None` if it cannot continue. If it rejects a leaf, that leaf's items are passed to `take_item` one
+        at a time.
         """
         numbers = (number for _, number in self.bucket.leaf_pages())
         while some := list(islice(numbers, _LEAVES_AT_ONCE)):

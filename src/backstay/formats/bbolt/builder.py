@@ -67,8 +67,8 @@ def build(
 
 
 def usual_meta_pages(size: int, page_size: int) -> bytes:
-    """Return the meta pages that `build` produces for a file of `size` bytes, assuming that the root bucket's top page
-    has no overflow pages.
+    """Predict the meta pages that `build` writes for a file of `size` bytes. The prediction assumes that the root page
+    of the root bucket occupies a single page, without overflow.
     """
     pages = size // page_size
     return layout.encode_meta_pages(Meta(page_size, pages - 1, 0, layout.NO_FREELIST, pages, _FIRST_TRANSACTION))
@@ -171,8 +171,8 @@ class NativeWriter:
         return self.write_tree(iter(()), 0)
 
     def write_tree(self, items: Iterator[Item], flags: int, head: Iterable[Item] = ()) -> int:
-        """Write a B+ tree and return its root page number. The leaf pages contain the items in `head` and then those in
-        `items`, and are followed by the branch pages.
+        """Write a B+ tree that contains the items in `head` followed by `items`, and return its root page number. The
+        leaf pages are written first, then the branch pages.
         """
         self._add(iter(head), flags)
         self._add(items, flags)

@@ -106,8 +106,8 @@ class StructureCheck:
             )
 
     def adopt(self, in_use: bytes, reachable_pages: int) -> None:
-        """Reuse the result of another walk through the B+ tree that found no problems. `in_use` has one byte per page,
-        which indicates whether that page is in use.
+        """Reuse the result of an earlier tree walk that found no problems, instead of walking the tree again. `in_use`
+        has one byte per page, which indicates whether that page is in use.
         """
         self._in_use[:] = in_use
         self.reachable_pages = reachable_pages

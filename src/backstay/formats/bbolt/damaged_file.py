@@ -23,7 +23,9 @@ from backstay.formats.bbolt.quick_check import keys_in_order
 from backstay.formats.bbolt.reader import MAX_DEPTH, Database, open_database
 
 NO_ROOT = 0
-"""The root page number of an inline bucket, and of a database whose meta pages are both destroyed."""
+"""The page number that indicates that there is no root page. It is used for an inline bucket, and for a database whose
+meta pages are both destroyed.
+"""
 
 _MAX_PAGES_SCANNED = 4096
 _LEAST_AGREEING = 2
@@ -41,10 +43,11 @@ class Hole(NamedTuple):
 
 
 class Found(NamedTuple):
-    """A readable leaf, with its page number (0 for an inline bucket), its length in pages and its elements.
+    """A readable leaf, with its page number (0 for an inline bucket), its length in pages and its elements. `data_at`
+    is the file offset of `elements.data`.
 
-    `data_at` is the file offset of `elements.data`. If the leaf is partly overwritten or truncated, `elements` contains
-    only the surviving elements, and `broken` contains the numbers of the pages where the corruption was found.
+    If the leaf is partly overwritten or truncated, `elements` contains only the surviving elements, and `broken` lists
+    the corrupt pages by number.
     """
 
     number: int
@@ -75,10 +78,11 @@ def any_key(key: bytes) -> bool:
 
 
 def walk(database: Database, header: bytes, is_key: Callable[[bytes], bool] = any_key) -> Iterator[Found | Hole]:
-    """Yield the readable leaves and lost key ranges of a bucket in key order. `header` is the value of the bucket's
-    entry in its parent.
+    """Yield a bucket's readable leaves and lost key ranges in key order. `header` is the bucket header, as stored in
+    the parent bucket.
 
-    `is_key` distinguishes the bucket's real keys from data that has overwritten them.
+    The `is_key` callback checks whether a key is valid for this bucket, which detects keys that have been overwritten
+    with other data.
     """
     if len(header) < layout.BUCKET_HEADER_SIZE:
         yield Hole(b"", None, 0, f"the bucket header is {len(header)} bytes, expected 16")
@@ -150,8 +154,9 @@ def pages_in_file(database: Database) -> int:
 def in_order(
     found: Found, page_size: int, lower: bytes, upper: bytes | None, is_key: Callable[[bytes], bool]
 ) -> list[Found]:
-    """Split a leaf page into sequences of usable elements. An element is usable if its key is valid, lies within the
-    bounds and is greater than the previous key. Any other element is discarded and ends the current sequence.
+    """Remove the corrupt elements from a leaf page, and return the runs of consecutive elements that remain.
+
+    An element is kept if its key is valid, lies within the bounds and is greater than the last key that was kept.
     """
     pieces, before, broken = [list[tuple[int, int, int, int]]()], b"", set(found.broken)
     data, spans, _ = found.elements

@@ -30,9 +30,10 @@ class PageWriter:
         self.next_page = next_page
         self.item_count = 0
         self.hash = 0
-        """The CRC-32C of all elements that are not buckets, computed only if `hashed` is set.
+        """The running CRC-32C of the keys and values written, excluding entries for buckets. It is computed only if
+        `hashed` is set.
 
-        Bucket names and the elements of inline buckets are added to the hash by the `builder` module.
+        The `builder` module adds bucket names and the contents of inline buckets to the hash.
         """
         self._hashed = hashed
         self._sink = sink

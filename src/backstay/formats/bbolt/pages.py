@@ -150,8 +150,9 @@ class Leaf:
             any_flags |= flags
             room -= value_end - key_start
             if room < 0:
-                # Without this check, 65,534 elements of a malicious page could share one large value, which would be
-                # copied for each of them. With nested inline buckets, even a small value could be copied 4^32 times.
+                # Reject overlapping elements to limit memory use. In a malicious page, 65,534 elements could share one
+                # large value, which would be copied for each of them. With nested inline buckets, even a small value
+                # could be copied 4^32 times.
                 raise self.page.fail("leaf elements overlap each other")
             pieces.append(self.page.buffer[key_start:value_end])
             spans.append((flags, at, at + value_start - key_start, at + value_end - key_start))

@@ -51,8 +51,8 @@ class LogRemains:
         """Descriptions of the corrupt parts of the WAL that were skipped."""
         self.first_index = 1
         self._places = array("Q")
-        """The location of each entry from `first_index` onwards, or 0 if the entry is lost. A location packs the
-        segment number and frame offset into one integer, with 1 added so that it is never 0.
+        """The location of each entry from `first_index` onwards, with the segment number and frame offset packed into
+        one integer. Locations are stored with 1 added, so that 0 can mark a lost entry.
         """
         self._founding_changes = 0
         for number, segment in enumerate(self._segments):

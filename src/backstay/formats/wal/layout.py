@@ -183,18 +183,17 @@ def follows_a_restore(founding_changes: int, snapshots: Iterable[SnapshotRecord]
     """Check whether a WAL that starts at entry 1 was created by a restore. Such a WAL looks complete but does not
     contain the restored keys.
 
-    The first `founding_changes` entries add the members. A restore can be recognised because it writes a snapshot
-    record directly after those entries.
+    A new WAL starts with entries that add the initial members, and `founding_changes` is their number. A restore can be
+    recognised by the snapshot record that it writes directly after them.
     """
     return any(0 < snapshot.index <= founding_changes for snapshot in snapshots)
 
 
 def misses_a_sector(frame_body: bytes, offset: int) -> bool:
-    """Check whether the part of `frame_body` in any one disk sector consists only of zeros. `frame_body` is a record
-    with its padding, and starts at file offset `offset`.
+    """Check whether a corrupt record looks like a torn write. If a crash prevented a disk sector from being written,
+    all of the record's bytes in that sector are zero.
 
-    A zeroed sector suggests that a crash tore the record before the sector was written. Otherwise, the corruption has
-    another cause.
+    `frame_body` is the record with its padding, and `offset` is its position in the file.
     """
     start = 0
     while start < len(frame_body):

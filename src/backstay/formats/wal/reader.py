@@ -69,10 +69,10 @@ class Log:
     """The result of reading a WAL, starting after the index `from_index`.
 
     * `entries`: the consecutive entries after `from_index`.
-    * `earlier`: the last few consecutive entries that were read up to and including `from_index`.
+    * `earlier`: the last few consecutive entries at or before `from_index`, if any were read.
     * `last_index`, `last_term`: the index and term of the WAL's last entry, even if it is not in `entries`. Both are 0
       for an empty WAL.
-    * `end`: where the WAL ends, or None if there was nothing to read.
+    * `end`: the position at which the WAL ends, or None if there was nothing to read.
     """
 
     from_index: int
@@ -109,10 +109,10 @@ class _Stop(Exception):
 
 
 def read_log(segments: Iterable[Segment], *, from_index: int = 0) -> Log:
-    """Read the WAL entries above `from_index`, which is usually the database's `consistent_index`.
+    """Read the WAL entries after `from_index`, which is usually the database's `consistent_index`.
 
-    The segments may be in any order. Segments that end before `from_index` are skipped, so `snapshots` may not include
-    older records. The buffers may be memory-mapped, and no references to them are retained.
+    The segments may be passed in any order. They may be memory-mapped, because the result does not keep references to
+    them. Segments that end before `from_index` are skipped, so older snapshot records may be missing from the result.
     """
     reading = _Reading(from_index)
     try:

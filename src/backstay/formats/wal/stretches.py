@@ -35,8 +35,8 @@ _SKIMMED_RECORDS = 128
 
 
 class Stretch:
-    """A range of consecutive, intact WAL entries. Each entry's location (`place`) is a segment number and an offset
-    packed into one integer.
+    """A range of consecutive, intact WAL entries. The location of each entry is stored as one integer (`place`), which
+    combines the segment number and the offset in that segment.
     """
 
     def __init__(self, segments: Sequence[Buffer], first_index: int) -> None:
@@ -44,8 +44,8 @@ class Stretch:
         self.commit = 0
         """The highest commit index recorded within this range of WAL entries."""
         self.damage = ""
-        """A description of the problem that ended this range of WAL entries. Empty if the range extends to the end of
-        the WAL or to a partially written final record.
+        """The problem that prevented further WAL entries from being read into this range. Empty if reading stopped at
+        the end of the WAL or at a partially written final record.
         """
         self._segments = segments
         self._places, self._sizes = array("Q"), array("I")
@@ -93,7 +93,7 @@ class Stretch:
             )
 
     def first_bytes(self, indexes: range) -> Iterator[bytes]:
-        """Return the first data byte of each of the given entries. The byte is arbitrary for an entry without data."""
+        """Return the first byte of each given entry's data. If an entry has no data, the byte returned for it is meaningless."""
         return map(
             self.read, self._places[indexes.start - self.first_index : indexes.stop - self.first_index], repeat(1)
         )
@@ -181,8 +181,8 @@ class Stretches:
                     self.is_torn = True
                     return
                 self._close(f"{name} is corrupt at offset {offset}: {unusable}")
-                # The record after the corruption cannot be verified, so skip its content. Keep its checksum, which is
-                # needed to verify the records that follow.
+                # Checksums are cumulative, so the first record after the corruption cannot be verified. Skip that
+                # record, but use its stored checksum to verify the records that follow.
                 found = record_at(data, following) if following is not None else None
                 if found is None:
                     self._checksum = 0
@@ -190,12 +190,12 @@ class Stretches:
             offset, self._checksum = found[1], found[0].checksum
 
     def _skim(self, number: int, offset: int) -> int:
-        """Read a series of WAL records of the most common kinds, starting at `offset`, and return the offset after
-        them.
+        """Read a run of common WAL records quickly, starting at `offset`, and return the offset at which reading
+        stopped.
 
-        This fast path is several times faster than `_take`. It handles only hard states and consecutive entries that
-        contain a request, and only while the term stays the same. WAL checksums are cumulative, so verifying the last
-        record's checksum also covers the earlier records.
+        This fast path is several times faster than `_take`, but handles only hard states and consecutive request
+        entries within one Raft term. It verifies only the last record's checksum. WAL checksums are cumulative, so that
+        also verifies the earlier records.
         """
         stretch = self._open
         if stretch is None or not offset or stretch._terms[-1:] != [self._state_term]:
@@ -268,8 +268,8 @@ class Stretches:
 
     def _take_commit(self, commit: int) -> None:
         self.highest_index = max(self.highest_index, commit)
-        # Ignore a commit index that is beyond the last entry. It refers to a snapshot from the leader, which may
-        # replace these entries, so it does not show that they are committed.
+        # A commit index beyond the last entry refers to a snapshot from the leader. The snapshot may replace the
+        # entries read so far, so do not treat them as committed.
         if self._open is not None and commit <= self._open.last_index:
             self._open.commit = max(self._open.commit, commit)
 

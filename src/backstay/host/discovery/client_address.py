@@ -29,8 +29,8 @@ def with_working_address(etcd: Installation, root: Path) -> Installation:
     """Return `etcd` with a working address first in `client_urls`. The order changes only if etcd listens on all of the
     host's interfaces.
 
-    The advertised addresses are tried first. They may not resolve on this host, or may belong to a NAT gateway, so the
-    loopback address is the fallback.
+    The advertised addresses are tried first, but they may not resolve on this host or may belong to a NAT gateway. If
+    none of them works, the loopback address is used where possible.
     """
     listening = urls_of(etcd.flags, "listen-client-urls")
     if etcd.data_dir is None or not etcd.uses_host_network or is_loopback(host_of(etcd.endpoint)):
@@ -44,8 +44,9 @@ def with_working_address(etcd: Installation, root: Path) -> Installation:
         elif url.startswith("http:") or certified_hosts(etcd, [host_of(url)]):
             return _with_first(etcd, url)
         elif urls_of(etcd.flags, ADVERTISED) in ([], [DEFAULT_PEER_URL]):
-            # Verify the certificate against the original endpoint's host name. This override would also apply to
-            # connections to other members, so it is used only for an etcd that cannot have peers.
+            # The certificate does not cover the loopback address, so verify it against the original endpoint's
+            # hostname. That name would also be used for connections to other members, so do this only if etcd cannot
+            # have peers.
             return verified_as(_with_first(etcd, url), host_of(etcd.endpoint))
     return etcd
 
@@ -89,7 +90,9 @@ def _succeeds_now(host: str, port: int | None) -> Maybe[bool]:
 
 @lru_cache(maxsize=16)
 def _succeeds(host: str, port: int | None, period: int) -> Maybe[bool]:
-    """Return the cached result of `_try`. `period` is only part of the cache key, so that results expire."""
+    """Return the cached result of `_try`. `period` is unused except as part of the cache key, so a new value forces a
+    new attempt.
+    """
     return Probe(host, partial(_try, host, port), time.monotonic() + _TRY_SECONDS, NO_COMMAND).result()
 
 

@@ -40,8 +40,8 @@ def first_address(files: HostFiles, skipped: tuple[str, ...]) -> str:
     """Return the first primary IPv4 address that is not a loopback address, or an empty string if there is none.
     Interfaces whose names start with a prefix in `skipped` are ignored.
 
-    Only the kernel can distinguish primary addresses from secondary ones such as virtual IPs. Under an alternative
-    root, the routing tables are used instead.
+    The kernel is queried directly, because only it can distinguish primary addresses from secondary ones such as
+    virtual IPs. If the host's files are mounted somewhere other than `/`, its routing tables are used instead.
     """
     if files.root != Path("/"):
         rows = [row for row in _routes(files) if not row[0].startswith(skipped)]

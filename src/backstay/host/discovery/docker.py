@@ -36,8 +36,8 @@ _OF_CLUSTER_NODES = {"io.x-k8s.kind.role": "control-plane", "created_by.minikube
 
 
 class ProgramContainer(NamedTuple):
-    """A Docker container that runs a Kubernetes component. `path` is its configuration file. If stopping the container
-    would remove it, `stop_problem` explains why.
+    """A Docker container that runs a Kubernetes component. `path` is its configuration file. If Docker would remove the
+    container when it stops, `stop_problem` describes the reason.
     """
 
     path: str

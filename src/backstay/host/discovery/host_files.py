@@ -114,9 +114,8 @@ class HostFiles:
 
 
 class FilesOfStoppedHost(HostFiles):
-    """A view of a host whose static pods were stopped by moving their manifests to the `aside` directory.
-
-    The moved manifests appear as if they were still in the kubelet's `manifests` directory.
+    """A view of a host's files in which the manifests of stopped static pods appear to be in the kubelet's directory
+    (`manifests`). They have actually been moved to the `aside` directory to stop the pods.
     """
 
     def __init__(self, root: Path, manifests: Path, aside: Path) -> None:

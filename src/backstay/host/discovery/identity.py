@@ -40,8 +40,8 @@ def with_own_addresses(installations: Sequence[Installation]) -> list[Installati
 
 
 def _is_only_advertised(url: str, etcd: Installation) -> bool:
-    """Check whether `etcd` advertises `url` without listening on it. A hostname is assumed to match any of the host's
-    addresses.
+    """Check whether `etcd` advertises `url` without listening on it. For a hostname other than `localhost`, listening
+    on the URL's port at any address counts as listening on the URL.
     """
 
     def is_in(flag: str) -> bool:
@@ -67,12 +67,10 @@ def is_address_of(url: str, etcd: Installation, addresses: Collection[str]) -> b
 
 
 def is_from_other_etcd(endpoint: str, etcd: Installation | None, addresses: Collection[str]) -> bool:
-    """Check whether a backup taken from `endpoint` must be from a different etcd, even though the members look the
-    same.
+    """Check whether a backup taken from `endpoint` must be from a different etcd, even though its member list matches.
 
-    An etcd with the default peer URL cannot have members on other hosts, so an endpoint on another host must be a
-    different etcd. For an etcd with any other peer URL, the result is False because its members are enough to identify
-    it.
+    The member list normally identifies an etcd, except when it uses the default peer URL. Such an etcd cannot have
+    members on other hosts, so a backup taken from another host must belong to a different etcd.
     """
     if etcd is None or not endpoint or urls_of(etcd.flags, ADVERTISED) not in ([], [DEFAULT_PEER_URL]):
         return False

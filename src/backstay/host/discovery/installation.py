@@ -158,10 +158,12 @@ class StaticPod:
 class KubernetesServer:
     """A k3s or RKE2 server on this host.
 
-    `directory` is its `server` directory, which contains tls/ and db/. `datastore` is where it stores Kubernetes
-    objects: `etcd`, `SQLite` (with `database` as the file) or a description of another database. `configuration` is its
-    configuration file, which may not exist. `configured_in` is the file that sets `--data-dir`, if any. `joins` is the
-    address of the server that it joins, or empty if it starts a new cluster.
+    * `directory`: the `server` directory, which contains tls/ and db/
+    * `datastore`: `etcd`, `SQLite` or a description of another database that stores the Kubernetes objects
+    * `database`: the SQLite file, if any
+    * `configuration`: the configuration file, which may not exist
+    * `configured_in`: the file that sets `--data-dir`, if any
+    * `joins`: the address of the server to join, or empty if this server starts a new cluster
     """
 
     kind: InstallationKind
@@ -189,9 +191,11 @@ class KubernetesServer:
 class K0sController:
     """A k0s controller on this host. Unlike other discovery results, it contains paths as seen on the host.
 
-    The `configuration` file may not exist. `arguments` are the arguments of `k0s controller`, and `sources` are the
-    files of its unit or init script. `peer_address` is empty if unknown. `has_etcd` remains true if etcd's data has
-    been deleted.
+    * `configuration`: the configuration file, which may not exist
+    * `arguments`: the arguments of `k0s controller`
+    * `sources`: the files that define its systemd unit or init script
+    * `peer_address`: etcd's peer address, or empty if unknown
+    * `has_etcd`: whether the controller uses etcd, even if etcd's data has been deleted
     """
 
     data_dir: str
@@ -218,13 +222,16 @@ CONTROL_PLANE = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-sche
 class EtcdHost:
     """The result of discovering etcd on one host.
 
-    `found` lists all installations, and `chosen` is the one that commands use, if any. `is_selected` is true if the
-    user specified it. `reasons` explains to the user which installation was chosen, why, and what else was found.
-    `looked_at` lists the paths that were searched, and `findings` reports the files that could not be read or parsed.
-
-    `manifests` is the kubelet's static pod directory, and `static_pods` lists every pod in it, including leftover
-    copies. `server` is the k3s or RKE2 server and `k0s` is the k0s controller, if installed. Either may be None if it
-    does not run the chosen etcd. `has_dqlite` is true for MicroK8s with its default datastore.
+    * `found`: all etcd installations
+    * `chosen`: the installation that commands use, if any
+    * `is_selected`: whether the user specified that installation
+    * `reasons`: messages that explain the choice and list what else was found
+    * `looked_at`: the paths that were searched
+    * `findings`: the files that could not be read or parsed
+    * `manifests`: the kubelet's static pod directory
+    * `static_pods`: every pod in that directory, including leftover copies
+    * `server`, `k0s`: the k3s or RKE2 server and the k0s controller; may be None unless they run the chosen etcd
+    * `has_dqlite`: whether the host runs MicroK8s with its default datastore
     """
 
     found: tuple[Installation, ...]
@@ -241,8 +248,8 @@ class EtcdHost:
     """The name of a container that is a kind or minikube control-plane node. Set only if the host itself has no etcd."""
     is_selected: bool = False
     neighbours: frozenset[Path] = frozenset()
-    """The data directories of any other etcd instances that the `found` field does not list. Set only for a manually
-    started etcd.
+    """The data directories of other etcd instances on this host. Set only for a manually started etcd, for which
+    `found` does not list the other instances.
     """
 
     def others_than(self, etcd: Installation) -> tuple[Installation, ...]:
@@ -281,8 +288,8 @@ class EtcdHost:
         return tuple(pod for pod in self.static_pods if program in pod.programs)
 
     def copies(self) -> tuple[StaticPod, ...]:
-        """Return the manifests that run a second instance of a control-plane component, such as backup copies left in
-        the manifests directory.
+        """Return the static pods that duplicate a control-plane component, for example because a backup copy of a
+        manifest was left in the kubelet's directory.
         """
         copies: dict[StaticPod, None] = {}
         for program in CONTROL_PLANE:
@@ -293,13 +300,13 @@ class EtcdHost:
 
     @property
     def unread_manifest(self) -> Finding | None:
-        """The first finding for a file in the manifests directory that cannot be read or parsed, such as etcd's
-        manifest, or None.
+        """The finding for the first static pod manifest that could not be read or parsed, or None. The affected file
+        may be etcd's manifest.
         """
         return next((finding for finding in self.findings if finding.subject.startswith(f"{self.manifests}/")), None)
 
     def rivals_of(self, manifest: Path, program: str) -> tuple[StaticPod, ...]:
-        """Return the static pods that duplicate `manifest`. The kubelet runs such a duplicate in addition to the
+        """Return the static pods that duplicate the pod in `manifest`. The kubelet may run a duplicate alongside the
         original or instead of it.
 
         A second etcd with its own name and data is not a duplicate.

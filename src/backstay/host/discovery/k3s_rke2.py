@@ -42,10 +42,11 @@ RKE2 = Distribution(InstallationKind.RKE2, "rke2", "rke2-server.service")
 class Server(NamedTuple):
     """A k3s or RKE2 server and its settings, keyed by flag name. All paths are as seen on the host.
 
-    `sources` lists the files that can contain settings: the configuration files, followed by the unit and its
-    environment files. `joined_in` lists the configuration files that set `server:`. `unreadable` maps each
-    configuration file that could not be read to its error; its settings are not in `settings`. `arguments` are the
-    arguments after `server` in the unit, and `variables` are the settings from the unit's environment.
+    * `sources`: the files that can contain settings: configuration files, then the unit and its environment files
+    * `joined_in`: the configuration files that set `server:`, the address of a server to join
+    * `unreadable`: the error for each configuration file that could not be read, and so is not in `settings`
+    * `arguments`: the arguments after `server` in the unit's command line
+    * `variables`: the settings from the unit's environment
     """
 
     distribution: Distribution

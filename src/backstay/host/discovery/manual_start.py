@@ -32,8 +32,8 @@ class ManualStart(NamedTuple):
         return " ".join(("cd", quoted(self.working_directory), "&&", *words))
 
     def describe(self, pid: int = 0) -> Installation:
-        """Build the `Installation` for this etcd. `pid` is its process ID if it is running. Raises `OSError` or
-        `ValueError` if its configuration file is unreadable.
+        """Build the `Installation` for this manually started etcd. `pid` is its process ID if it is running. Raises
+        `OSError` or `ValueError` if etcd's configuration file is unreadable.
         """
         typed = etcd_flags.of_words(self.arguments[1:])
         settings = {**etcd_flags.of_variables(self.variables), **typed}
@@ -53,7 +53,9 @@ class ManualStart(NamedTuple):
 
 
 class FilesOfManualHost(HostFiles):
-    """A view of the host's files for commands that operate on a manually started `etcd`. Discovery returns only that etcd."""
+    """A view of the host's files in which discovery finds only the given manually started etcd. Used by commands that
+    operate on that etcd.
+    """
 
     def __init__(self, root: Path, etcd: Installation, neighbours: frozenset[Path]) -> None:
         super().__init__(root)

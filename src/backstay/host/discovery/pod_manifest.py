@@ -45,7 +45,9 @@ class Container:
     user: str = ""
     group: str = ""
     liveness_url: str = ""
-    """The URL of the container's HTTP liveness probe, if any. If the URL has no host, the kubelet uses the pod's address."""
+    """The URL of the container's HTTP liveness probe, or empty if it has no such probe. If the URL has no host, the
+    kubelet sends the probe to the pod's address.
+    """
 
     @property
     def program(self) -> str:
@@ -90,10 +92,10 @@ class Pod:
     containers: Sequence[Container]
 
     def container_of(self, program: str) -> Container:
-        """Return the first container whose name or binary is `program`. If there is none, return the first container
-        that starts `program` in another way, such as through a shell.
+        """Return the container that runs `program`. Raises `ValueError` if there is none.
 
-        Raises `ValueError` if there is no such container.
+        A container whose name or binary is `program` is preferred over one that starts it indirectly, such as through a
+        shell.
         """
         named = [container for container in self.containers if program in (container.name, container.program)]
         starting = [container for container in self.containers if container.arguments_of(program) is not None]

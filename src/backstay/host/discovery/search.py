@@ -200,8 +200,9 @@ def _is_known(path: str, found: list[Installation]) -> bool:
 
 
 def _without_repetitions(found: list[Installation]) -> list[Installation]:
-    """Remove false matches (see `_is_wrong_guess`) and duplicate installations, which are those that share a data
-    directory or an external address.
+    """Remove false matches (see `_is_wrong_guess`) and duplicates from the discovered installations. An installation is
+    a duplicate if it has the same data directory as an earlier one or, for an external etcd, shares a client URL with
+    one.
     """
     kept: list[Installation] = []
     for installation in (candidate for candidate in found if not _is_wrong_guess(candidate, found)):
@@ -217,8 +218,8 @@ def _without_repetitions(found: list[Installation]) -> list[Installation]:
 
 
 def _is_wrong_guess(installation: Installation, found: Sequence[Installation]) -> bool:
-    """Check whether an etcd installation that was inferred only from kubeadm's certificates is a false match. It is
-    false if another etcd, run by a systemd unit or a container, uses the same CA certificate or data directory.
+    """Check whether an etcd that was only inferred from kubeadm's certificates is really an etcd that was also found in
+    a systemd unit or a container. The two are the same if they use the same CA certificate or data directory.
     """
     if installation.kind is not InstallationKind.KUBEADM_FILES:
         return False

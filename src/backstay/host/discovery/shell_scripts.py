@@ -87,8 +87,8 @@ def _read(
 
 
 def _starts(line: str, arguments: Sequence[str], variables: Mapping[str, str]) -> Iterator[tuple[int, list[str]]]:
-    """Yield (rank, command) for each command in `line` that starts etcd. The rank is 2 if it has flags or runs a
-    container, otherwise 1.
+    """Yield (rank, command) for each command in `line` that starts etcd. The caller prefers the highest rank, which is
+    2 for a command that passes flags or runs a container, and 1 for any other.
 
     Commands that only mention etcd, such as `docker stop etcd`, are ignored.
     """

@@ -1,5 +1,5 @@
-"""Discovers the etcd of a StatefulSet pod from inside a backstay pod that mounts the same volumes. The etcd pod's
-settings must already have been written to `FILE`.
+"""Discovers the etcd of a StatefulSet pod. This module runs in a separate backstay pod that mounts the same volumes,
+and reads the etcd pod's settings from a file that must already exist (`FILE`).
 """
 
 import json
@@ -46,8 +46,8 @@ def read_pod(files: HostFiles) -> Installation:
 
 
 def _with_certified_name(etcd: Installation, endpoint: Endpoint) -> Installation:
-    """Return `etcd` with `endpoint` as its client URL, adjusted so that TLS verification succeeds. The certificate may
-    be valid only for the advertised name and not for the pod's name.
+    """Return `etcd` with `endpoint` as its client URL. If etcd's certificate is valid only for an advertised name and
+    not for the pod's name, adjust the URL or the name to verify so that TLS verification succeeds.
     """
     at_pod = replace(etcd, client_urls=(str(endpoint),))
     if not endpoint.is_tls:

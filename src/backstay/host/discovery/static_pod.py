@@ -63,9 +63,9 @@ def read_etcd(files: HostFiles, host_path: str, kind: InstallationKind) -> Insta
 def _unmounted(outside: Mapping[str, str | None], container: Container, files: HostFiles) -> tuple[str, ...]:
     """Return the etcd flags whose paths are not mounted from the host.
 
-    A container without any host mounts is a special case. Its certificates are assumed to be in the image, so only the
-    data and WAL directories are reported. Even those are reported only once a kubelet has run the pod. Until then, the
-    manifest may merely describe an etcd that runs outside a container.
+    If the container has no host mounts at all, its certificates are assumed to be in the image, so only the data and
+    WAL directories are reported. Such a manifest may also merely describe an etcd that runs outside a container, so
+    nothing is reported until a kubelet has run the pod.
     """
     names = [name for name, path in outside.items() if path is None]
     if container.sees_host:

@@ -64,8 +64,8 @@ def is_address(host: str) -> bool:
 
 
 def with_host(urls: str, old: str, new: str) -> str:
-    """Replace host `old` with `new` in a comma-separated list of URLs. If any URLs use 0.0.0.0, keep only those,
-    because they cover all addresses.
+    """Replace host `old` with `new` in a comma-separated list of URLs. If the list then contains URLs with the wildcard
+    address 0.0.0.0, drop all other URLs, because the wildcard covers every address.
     """
     old, new = (f"[{host}]" if ":" in host else host for host in (old, new))
     moved = [url.strip().replace(f"//{old}:", f"//{new}:") for url in urls.split(",")]

@@ -94,8 +94,8 @@ class ContainerMember(HostMember):
 
 
 def _missing_files(etcd: Installation) -> Iterator[Obstacle]:
-    """Yield an obstacle for each mounted file that an etcd flag specifies but that has been deleted on the host. The
-    running container can still read the file, but would lose it on restart.
+    """Yield a reason not to restart etcd for each mounted file that its flags refer to but that has been deleted on the
+    host. The running container can still read such a file, but a restarted container could not.
     """
     for flag, path in etcd.paths.items():
         if flag.endswith("-file") and flag not in etcd.unmounted and not file_status.is_file(path):

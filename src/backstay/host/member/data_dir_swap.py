@@ -5,10 +5,11 @@
     DATA.before-recover-ID        the old data, which is kept
     DATA.recovered-ID             the restored data, after a rollback
 
-Only etcd's own files are moved, usually the `member` directory. Users keep other files in DATA, even backups, and are
-later advised to delete the old data. If DATA is a mount point, the names are derived from `member` instead, such as
-`DATA/member.before-recover-ID`. Any directory that etcd creates at boot between two moves is kept with the suffix
-`-boot`.
+Only etcd's own files are moved, usually the `member` directory. Users may keep other files in DATA, even backups, and
+these must not end up with the old data, which users are later advised to delete.
+
+If DATA is a mount point, the names are derived from `member` instead, such as `DATA/member.before-recover-ID`. If the
+host reboots between two moves and etcd creates a new directory, that directory is kept with the suffix `-boot`.
 
 The directory names record the progress: the swap is incomplete as long as the restored data has its temporary name.
 Each move is a single rename, so an interrupted swap can be completed or undone at any stage.
@@ -29,12 +30,12 @@ from backstay.host.member import removal_note
 from backstay.runtime import file_status
 
 _MEMBER_NOTES = ("member_id", removal_note.NAME)
-"""Files in which Bitnami's scripts describe the member. They must move with its data, or the scripts would apply them
-to a different member.
+"""Files in which Bitnami's scripts record information about the member, such as its ID. They must be moved together
+with the member's data, or the scripts would apply them to a different member.
 """
 _PROXY = "proxy"
-"""The name of the directory in which etcd 2 stored proxy data. A member does not start while this path exists. If it is
-a regular file, it is a marker that deliberately blocks startup (see `hold_file`).
+"""etcd refuses to start as a member if its data directory contains an entry with this name, which etcd 2 used for a
+directory of proxy data. backstay creates a regular file with this name to block startup deliberately (see `hold_file`).
 """
 _MODE = 0o700
 
@@ -54,9 +55,10 @@ class RestoredDataLost(errors.SourceNotFound):
 
 @dataclass(frozen=True, slots=True)
 class DirectoryExchange:
-    """The paths involved in replacing the contents of a directory, all on the same file system.
+    """The paths needed to swap a directory's contents for restored data. All of them are on the same file system.
 
-    If `parts` is set, only those entries are replaced, in order. Otherwise the whole directory is replaced.
+    If `parts` lists entries of the directory, only those are swapped, in order. Otherwise, the whole directory is
+    swapped.
     """
 
     live: Path
@@ -124,10 +126,11 @@ def put_in_place(exchange: DirectoryExchange, disk: Disk) -> None:
 
 
 def take_out(exchange: DirectoryExchange, disk: Disk, *, only: Collection[DirectoryExchange] | None = None) -> None:
-    """Undo a swap by moving the restored data aside and the old data back. If `only` is given, undo only those renames.
+    """Undo a data directory swap by moving the restored data aside and the old data back. `only` limits this to the
+    given renames. Do not call this function unless the swap may have started.
 
-    Call this only if the old or restored data may have been moved. No data is deleted, so if a rollback is interrupted,
-    the next attempt can determine from the directory names which moves have completed.
+    No data is deleted. If a rollback is interrupted, the next attempt can therefore tell from the directory names which
+    moves have completed.
     """
     renames = [one for one in reversed(exchange.renames) if only is None or one in only]
     if exchange.parts and exchange.renames[-1] in renames and _is_restored_in_place(exchange.renames[-1]):
@@ -180,8 +183,8 @@ def _member_notes(directory: Path) -> Iterator[Path]:
 
 
 def _remove_emptied(directory: Path, parts: Collection[str]) -> None:
-    """Remove the parent directories of the relative paths in `parts`, up to and including `directory`, if the data
-    directory swap has left them empty.
+    """Remove the directories that a data directory swap has left empty. Only `directory` itself and the directories
+    between it and the relative paths in `parts` are considered.
     """
     for part in parts:
         for parent in Path(part).parents:

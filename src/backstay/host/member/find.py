@@ -162,11 +162,11 @@ def last_error(host: Host, data_directory: Path, since: datetime) -> str:
 def find_components(
     host: Host, discovery: EtcdHost, etcd: Installation, *, with_kubernetes: bool = True
 ) -> tuple[Component, ...]:
-    """Return the components to stop on this host, in `STOP_ORDER`: etcd and, if `with_kubernetes` is set, the other
-    control-plane components.
+    """Return the components to stop on this host, in `STOP_ORDER`.
 
-    `with_kubernetes` is ignored in two cases. On k0s, the API server is always included because it runs in the same
-    unit. If etcd was started manually, only etcd is returned.
+    The result normally contains etcd and, if `with_kubernetes` is set, the other control-plane components. On k0s, the
+    API server is always included because it runs in the same unit as etcd. For a manually started etcd, the other
+    components are never included.
     """
     if etcd.unit == K0S_UNIT:
         return _components_of_k0s(host, etcd)
@@ -201,8 +201,8 @@ def find_components(
 
 
 def _components_of_k0s(host: Host, etcd: Installation) -> tuple[Component, ...]:
-    """Return the API server and etcd components of a k0s controller. The Kubernetes controllers are omitted because
-    they stop and start with these two, and nothing waits for them.
+    """Return the API server and etcd components of a k0s controller. The other Kubernetes components stop and start
+    along with these two, and backstay does not wait for them, so they are omitted.
     """
     if not _has_unit(host, K0S_UNIT):
         return ()

@@ -40,8 +40,8 @@ def remove(data_directory: Path, disk: Disk) -> None:
 
 @contextmanager
 def carried_over(data_directory: Path, exchanges: Sequence[DirectoryExchange], disk: Disk) -> Iterator[None]:
-    """Prevent etcd from starting while its data directory is swapped. A marker file blocks etcd, and the data directory
-    contains this file throughout the swap. Afterwards, the file is removed from the old data.
+    """Prevent etcd from starting while its data directory is swapped, by ensuring that the directory contains the
+    marker file that blocks startup throughout the swap. Afterwards, the marker is removed from the old data.
     """
     whole = [exchange for exchange in exchanges if exchange.live == data_directory and not exchange.parts]
     for directory in [exchange.restored for exchange in whole] or [data_directory]:

@@ -79,8 +79,9 @@ class HostMember(ABC):
     # Inspection
 
     def owns(self, process: Process) -> Maybe[bool]:
-        """Check whether `process` belongs to this member. It does if it runs the member's binary and either is part of
-        the member's pod or unit or, in the case of etcd, uses the member's data directory.
+        """Check whether `process` belongs to this member. The process must run the member's binary and be part of the
+        member's pod or unit. An etcd process outside that pod or unit also counts if it uses the member's data
+        directory.
         """
         if not process.runs(self.program):
             return False
@@ -109,7 +110,9 @@ class HostMember(ABC):
         return next((answer for answer in answers if isinstance(answer, Unknown)), False)
 
     def connection(self, url: str, credentials: Credentials) -> ConnectionOptions:
-        """Return the options for connecting to this member now. `url` is the address recorded in the recovery plan."""
+        """Return the options for connecting to this member at its current address. By default, this is `url`, the
+        address recorded in the recovery plan.
+        """
         return ConnectionOptions.of([url], credentials)
 
     def admin_certificate(self) -> Path | None:
@@ -158,8 +161,8 @@ class HostMember(ABC):
         """Ask the supervisor to stop this member. Its processes may still be running afterwards; see `wait_stopped`."""
 
     def terminate(self) -> bool:
-        """Terminate any of the member's processes that the supervisor may leave running after `stop`. Return False if
-        this method does not terminate them because that is the supervisor's job.
+        """Terminate any of the member's processes that are still running after `stop`. If the supervisor is responsible
+        for terminating them, do nothing and return False.
         """
         return False
 
@@ -202,8 +205,8 @@ class HostMember(ABC):
         """Start a new member as a learner, suspending the supervisor's timeouts until it has copied the cluster's data."""
 
     def restore_start_limits(self) -> None:
-        """Restore the supervisor's timeouts if `start_learner` was interrupted while they were suspended.
-        Implementations whose `start` method already restores them need not do anything.
+        """Re-enable the supervisor's startup timeouts if an interrupted `start_learner` call left them disabled. A
+        subclass does not need to override this method if its `start` method already re-enables them.
         """
 
     @abstractmethod

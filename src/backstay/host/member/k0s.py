@@ -43,10 +43,10 @@ class K0sMember(UnitMember):
         self.start()
 
     def exchange_data(self, data_directory: Path, exchanges: Sequence[DirectoryExchange]) -> None:
-        """Replace the data directories, adding an empty database file for a joining member.
+        """Replace the data directories. If the new data has no database because the member is joining a cluster, create
+        an empty database file, which etcd initialises on startup.
 
-        Without a database, the k0s controller would try to join with its original token, which has long expired. etcd
-        initialises the empty file as a new database.
+        Without that file, the k0s controller would try to join with its original token, which has long expired.
         """
         for snap in _snapshot_directories(exchanges):
             if not file_status.exists(snap / "db"):
@@ -82,8 +82,8 @@ class K0sMember(UnitMember):
 
 
 def _snapshot_directories(exchanges: Sequence[DirectoryExchange]) -> Iterator[Path]:
-    """Return the restored `member/snap` directories. If the data directory is a mount point, the restored directory is
-    `member` itself.
+    """Return the `snap` directories of the restored data. The path is normally `member/snap`. It is just `snap` if the
+    data directory is a mount point, because only `member` is then swapped.
     """
     places = (exchange.restored / name for exchange in exchanges for name in ("member/snap", "snap"))
     return filter(file_status.is_dir, places)

@@ -27,8 +27,8 @@ _log = logging.getLogger(__name__)
 
 KUBECONFIG = "/etc/kubernetes/kubelet.conf"
 ACTIVATING_SECONDS = 3.0
-"""How long to wait for the kubelet's unit to finish activating. If it takes longer, the kubelet has failed and systemd
-is waiting to restart it.
+"""How long to wait for the kubelet's unit to leave the `activating` state. If the unit stays in that state for longer,
+the kubelet has failed and systemd is waiting to restart it.
 """
 STARTUP_SECONDS = 10.0
 """How long a new kubelet must stay active to count as running. A kubelet with an invalid configuration is also active briefly."""
@@ -83,13 +83,12 @@ class Kubelet:
         self._has_restarted = False
 
     def forget_old_pods(self) -> bool:
-        """Restart the kubelet, at most once per manifest change. Return False if it cannot be restarted. Containers
-        keep running.
+        """Restart the kubelet so that it acts on changed manifests. Return False if it cannot be restarted. The kubelet
+        is restarted at most once per manifest change, and containers keep running.
 
-        A kubelet that has not reached an API server since it started does not delete pods, because it has not yet
-        synced all of its pod sources. It does not start their replacements either until it is restarted. This happens
-        after every reboot of a host whose control plane is down. A restart also resets the kubelet's back-off for
-        failing containers.
+        The restart is needed after a host reboots while its control plane is down. A kubelet that has never reached an
+        API server has not synced all of its pod sources, so it does not delete old pods or start their replacements. A
+        restart also resets the kubelet's back-off for failing containers.
         """
         if self._has_restarted:
             return True

@@ -63,7 +63,7 @@ class PodMember(HostMember):
         self.start()
 
     def exchange_data(self, data_directory: Path, exchanges: Sequence[DirectoryExchange]) -> None:
-        # Stop the pod again in case it has been re-created, because its startup script might modify the files.
+        # Kubernetes may have re-created the pod, and its startup script could modify the files, so stop it again.
         self._stop_pod()
         with hold_file.carried_over(data_directory, exchanges, self.disk):
             super().exchange_data(data_directory, exchanges)

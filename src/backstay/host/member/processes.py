@@ -17,9 +17,7 @@ from backstay.runtime import file_status
 
 _DELETED = " (deleted)"
 _OUTSIDE_OF_MOUNT = PurePosixPath("/")
-"""The path that Linux reports for an open file after the file has been moved out of the container's volume and so has
-no path inside the container.
-"""
+"""Linux reports this path for a container's open file if the file has been moved out of the container's volume."""
 _LOCK_OF_DESCRIPTOR = -1
 """The placeholder that Linux reports instead of a PID as the holder of etcd's WAL locks. Only the database lock is
 reported with etcd's real PID.
@@ -105,10 +103,10 @@ def has_data_directory(host: Host, process: Process, names: Sequence[str]) -> Ma
 
 
 def removed_file(host: Host, process: Process, names: Sequence[str]) -> RemovedFile | None:
-    """Return the database or WAL segment that `process` has open but will not find when it restarts.
+    """Return a database or WAL file that `process` has open but that will be missing when etcd restarts.
 
-    A startup script may have given the process a different directory from the one in `names`. Return None if it cannot
-    be confirmed that the file will be missing.
+    Return None unless this is certain. For example, a startup script may have given the process a different data
+    directory from the expected one, whose paths are in `names`.
     """
     if not names:
         return None

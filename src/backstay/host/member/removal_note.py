@@ -1,9 +1,9 @@
-"""Handles the member removal file of Bitnami's etcd chart (up to version 10). The chart's preStop hook writes this file
-after removing its member from the cluster.
+"""Handles the file that Bitnami's etcd chart (up to version 10) uses to record that a member was removed from the
+cluster. The chart's preStop hook writes this file next to the data directory.
 
-The file is stored next to the data directory. If the startup script finds it and the cluster is healthy, the script
-deletes the data, even if the data belongs to a newer member. While a pod is stopped, backstay therefore keeps the file
-inside the data directory. It is then moved aside with the old data, and a rollback brings it back.
+If the startup script finds the file and the cluster is healthy, it deletes the data, even if the data belongs to a
+newer member. To prevent this, backstay moves the file into the data directory while the pod is stopped. The file is
+then moved aside with the old data, and a rollback brings it back.
 """
 
 from pathlib import Path

@@ -1,9 +1,9 @@
-"""Controls a member that runs as a static pod, by moving its manifest out of the kubelet's directory to stop it and
-back to start it.
+"""Controls a member that runs as a static pod. The pod is stopped by moving its manifest out of the kubelet's
+directory, and started by moving it back. Each move is a single rename.
 
-The kubelet runs every file in that directory, including backup copies, so the manifest of a stopped pod is kept outside
-it. Copies are moved first, or the kubelet would start one as soon as the manifest was removed. Each move is a single
-rename.
+Renaming the manifest within that directory would not work, because the kubelet also runs backup copies there. For the
+same reason, any existing copies are moved out first. Otherwise, the kubelet would start a copy as soon as the manifest
+was removed.
 """
 
 import logging
@@ -162,15 +162,16 @@ class StaticPodMember(HostMember):
         ):
             return False
         # This kubelet does not create cgroups for its pods, so the cgroup cannot show which pod a process belongs to.
-        # Only etcd can be identified in another way, by its data directory.
+        # etcd can still be identified by its data directory. For other components, accept the process if it is the only
+        # one that runs the binary.
         namesakes = [other for other in self.host.processes() if other.runs(self.program)]
         if self.program != ETCD and len(namesakes) == 1:
             return True
         return unknown_owner(process, "its cgroup does not identify a pod")
 
     def _is_own_pod(self, name: str) -> bool:
-        """Check whether the pod named NAME-NODE belongs to this member rather than to another manifest, such as one for
-        `etcd-events`.
+        """Check whether the static pod `name` was started from this member's manifest rather than from another one,
+        such as the manifest for `etcd-events`. The name has the form NAME-NODE.
         """
         directory = self._files.host_path(self.manifest.parent)
         pods = list(static_pods(self._files, manifests_in(self._files, directory)))

@@ -1,8 +1,8 @@
-"""An etcd member that is managed by systemd.
+"""Controls an etcd member that is managed by systemd.
 
-A stopped unit starts again when the host boots. On a host that is standing by, etcd must not start at boot, because
-another host may have recovered the cluster in the meantime. A drop-in file therefore blocks the unit until backstay
-starts it.
+A stopped unit normally starts again when the host boots. This is unsafe while the host is waiting for a recovery,
+because another host may have recovered the cluster in the meantime. A drop-in file therefore blocks the unit until
+backstay starts it.
 """
 
 import contextlib
@@ -103,8 +103,8 @@ class UnitMember(HostMember):
         thread.join(_BACKGROUND_START_SECONDS)
 
     def start_learner(self, wait_until_copied: Callable[[], None]) -> None:
-        """Start the learner with no start timeout. systemd blocks until the learner has copied the database, because
-        etcd does not report readiness before then.
+        """Start the learner with systemd's start timeout disabled. etcd does not report readiness until it has copied
+        the database, so starting the unit blocks until then.
         """
         lift_timeout(self._files, self.unit, self.disk)
         self.reload()

@@ -1,3 +1,3 @@
-"""The steps that `backup`, `archive` and `run` perform before and after a backup. The steps before it save data that
-must be preserved, and the steps after it run checks and clean up.
+"""The steps that the `backup`, `archive` and `run` commands perform around a backup. They save data that must be
+preserved beforehand, and run checks and clean up afterwards.
 """

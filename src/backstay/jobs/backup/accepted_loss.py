@@ -32,7 +32,8 @@ from backstay.telemetry import SilentReporter
 
 
 def choose_event(statuses: Sequence[ClusterStatus], at: datetime | None) -> tuple[ClusterStatus, Event]:
-    """Return the data loss event whose backup was taken at `at`, or the only unresolved event if `at` is None.
+    """Select the data loss event to acknowledge. `at` is the time of the last backup before the loss. If it is None,
+    select the only unresolved event.
 
     Raises `Usage` unless exactly one event matches, because an operator who acknowledges one loss may be unaware of
     another.
@@ -61,10 +62,10 @@ def choose_event(statuses: Sequence[ClusterStatus], at: datetime | None) -> tupl
 
 
 def note_for_other_places(status: ClusterStatus, event: Event) -> Acceptance | None:
-    """Return the acknowledgement of the data loss `event`, for passing on to other destinations.
+    """Return an acknowledgement of the data loss `event` that other destinations can apply too.
 
-    If `status` also lists an earlier event, key counts are needed to tell which event the acknowledgement refers to.
-    Return None if there is an earlier event and no such counts.
+    Return None if they could mistake it for an earlier event in `status`. This cannot happen with a mass deletion,
+    which is identified by its key counts.
     """
     is_ambiguous = not event.backup.is_deletion and any(one.backup.since < event.backup.since for one in status.events)
     return None if is_ambiguous else acceptance_of(status.cluster, event.backup)
@@ -102,10 +103,10 @@ def give_up(
     note: Acceptance | None = None,
     keys: Sequence[SigningKey] = (),
 ) -> None:
-    """Allow the last backup taken before a data loss to expire in one destination, by removing its protection. Raises
-    `SigningKeyInvalid` or a storage error.
+    """Allow the last backup before a data loss to expire in one destination. Raises `SigningKeyInvalid` or a storage
+    error.
 
-    `note` is the acknowledgement of the loss. If the destination is a repository, the note is stored there so that
+    If the destination is a repository, the operator's acknowledgement of the loss (`note`) is stored there so that
     other hosts see it. `keys` are the signing keys to use if the state directory does not contain one.
     """
     if kept.is_plain:

@@ -250,8 +250,8 @@ class AllCopies:
     def work_in[Result](self, name: str, work: Callable[[Place], Result], *, accepts_remains: bool = False) -> Result:
         """Open one backup destination, call `work` on it and return the result. Errors are propagated.
 
-        If `accepts_remains` is true, a recovery kit can open a repository whose older files have been deleted (see
-        `opened_repository`).
+        Set `accepts_remains` to allow opening a repository whose older files have been deleted. This requires the
+        recovery kit (see `opened_repository`).
         """
         with self._open_plain(name) if self.is_plain(name) else self._open_repository(name, accepts_remains) as place:
             return work(place)

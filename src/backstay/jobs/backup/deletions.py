@@ -1,5 +1,5 @@
-"""Tracks the namespaces and CRDs deleted from a configured cluster, up to the current state of its etcd. No decryption
-key is required.
+"""Tracks which namespaces and CRDs have been deleted from a configured cluster, including recent deletions that are
+visible in the running etcd. No decryption key is required.
 """
 
 import logging
@@ -56,10 +56,10 @@ def scan_for_deletions(watch: DeletionWatch, cluster: Cluster, state: Path, conn
 
 
 def note_deletions(cluster: Cluster, state: Path, connect: Connect) -> None:
-    """Check for deletions before a manual backup.
+    """Check for deleted objects before a manual backup.
 
-    This host remembers which etcd keys its last backup contained, and the new backup replaces that information. The
-    check therefore cannot be left until after the backup.
+    The check relies on this host's record of the etcd keys in its last backup. It must run first, because the new
+    backup replaces that record.
     """
     if not cluster.notice_deletions:
         return
@@ -85,7 +85,8 @@ def reach_configured(
 def deletion_summary(
     cluster: Cluster, access: Access, connection: ConnectionSettings | None = None
 ) -> DeletionSummary | None:
-    """Summarise the deletions recorded by this host and those visible in etcd now, without writing anything.
+    """Summarise the cluster's deleted objects, combining the deletions that this host has recorded with a new scan of
+    etcd. Nothing is written.
 
     Return None if this host does not track deletions for the cluster.
     """

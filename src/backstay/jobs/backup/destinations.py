@@ -1,5 +1,5 @@
-"""Creates an object for each of a cluster's backup destinations in backstay.toml. Both scheduled and manual backups of
-a configured cluster get their settings from this module.
+"""Sets up a cluster's backup destinations from backstay.toml. Both scheduled and manual backups of a configured cluster
+get their settings from this module.
 """
 
 import math
@@ -68,7 +68,9 @@ class Wiring:
     tools: Tools
     keys: tuple[SigningKey, ...] = ()
     documents: dict[str, Documents] = field(default_factory=dict)
-    """The documents read during this run, cached by repository location. The next run reads and verifies them again."""
+    """A cache of the manifests and other repository metadata read during this run, keyed by repository location. The
+    next run reads and verifies the metadata again.
+    """
     reads_only_new: bool = False
     """Whether to read a remote repository's unchanged documents from a local cache. `status` sets this; see
     `opened_repository`.
@@ -185,7 +187,9 @@ class Wiring:
         return None if policy is None else PreviousPolicy(policy, until=configuration.modified)
 
     def _has_checked(self, cluster: Cluster, entry: RepositoryEntry) -> bool:
-        """Check whether an earlier run on this host has examined the repository, in either the agent or the maintenance role."""
+        """Check whether an earlier run on this host has examined the repository, either while taking backups or while
+        performing maintenance.
+        """
         memory = RunJournal(self.access.state_directory, cluster.name, LocalDisk(), cluster.places).load()
         return memory.of(entry.name).points is not None
 
@@ -255,8 +259,8 @@ def opened_plain_destination(
 def plain_retention(cluster: Cluster, entry: RepositoryEntry) -> Retention:
     """Return the retention policy for plain-file backups.
 
-    If the cluster's tier defines retention rules or counts, they apply unless the destination sets its own `keep`. In
-    all other cases, files are kept for the `keep` duration.
+    Files are normally kept for the `keep` duration. If the cluster's tier defines retention rules or counts and the
+    destination does not set its own `keep`, the tier's policy applies instead.
     """
     if entry.keep is not None or cluster.tier.thinning is None:
         return Retention(entry.keeps(cluster.tier).length)

@@ -55,8 +55,8 @@ class MemberAnswer(NamedTuple):
 class EtcdAnswer(NamedTuple):
     """The health check results for a cluster.
 
-    `own` covers the endpoints in backstay.toml. If none of them is available and the cluster has several voting
-    members, `members` covers each member.
+    `own` contains the results for the endpoints in backstay.toml. If none of those endpoints is available and the
+    cluster has several voting members, each member is checked too, and the results are in `members`.
     """
 
     own: Sequence[MemberAnswer]
@@ -76,8 +76,8 @@ class EtcdAnswer(NamedTuple):
 
     @property
     def is_outage(self) -> bool:
-        """Whether no member is available. Members whose health cannot be determined are assumed to be available if they
-        could form a quorum.
+        """Whether the cluster is down, meaning that no member is known to be available. It is not considered down if
+        the health of a majority of members cannot be determined, because they could form a quorum.
         """
         answers = self.members or self.own
         if any(answer.serves for answer in answers):

@@ -68,11 +68,12 @@ def inherit_backups(
 
 
 def _remember_newest(repository: Repository, access: Access, progress: Progress) -> None:
-    """Record each cluster's newest backup in this host's local state. Clusters for which the host has already recorded
-    a backup are skipped.
+    """Record each cluster's newest backup in this host's local state, unless the host has already recorded a backup of
+    that cluster.
 
-    If backstay.toml lists clusters for this repository, only those clusters are considered. If no cluster is listed and
-    this host does not run etcd, nothing is recorded unless the repository contains only one cluster.
+    Only the clusters that backstay.toml lists for this repository are considered, or all clusters if it lists none.
+    Nothing is recorded if the relevant cluster cannot be identified: the repository has several, none is listed and
+    this host does not run etcd.
     """
     named = access.named
     clusters = named.configuration.clusters_of(named.entry.name) if named is not None else ()
@@ -92,8 +93,8 @@ def _remember_newest(repository: Repository, access: Access, progress: Progress)
         urls = {facts_of(repository, newest[cluster]).source.get("endpoint")}
         urls.update(url for member in backup.members for url in member.client_urls)
         is_member = any((member.name, member.peer_urls) in own for member in backup.members)
-        # etcd listens on 127.0.0.1 on every control-plane node, so match by endpoint only if this host does not run
-        # etcd.
+        # A matching endpoint does not identify a member, because etcd listens on 127.0.0.1 on every control-plane node.
+        # Rely on the endpoint only if this host does not run etcd.
         if is_member or (not own and urls & endpoints.get(cluster, set())):
             state.last_backups(cluster).add(backup, None)
         else:

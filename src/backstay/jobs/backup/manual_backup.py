@@ -41,7 +41,9 @@ lazy from backstay.resolve.buckets import local_snapshot
 lazy from backstay.resolve.login import configured_connection
 
 _NEW_STATE = 3
-"""The maximum number of backups that a host can have taken while its local state still counts as new."""
+"""The number of initial backups during which a host checks the repository for backups that were never compared with a
+later one. After that, `backstay status` reports them.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -26,17 +26,17 @@ lazy from backstay.runtime.workers import ThreadedWorkers
 
 Connect = Callable[[], ConnectionOptions]
 ALLOWED_BY_OPTION = "--allow-unsaved was specified"
-"""The reason given for compacting even though changes have not been saved. Commands pass it to `save_before_compaction`
-as `override` when `--allow-unsaved` is set.
+"""The `override` reason that commands pass to `save_before_compaction` when `--allow-unsaved` is set. It allows a
+compaction even though some changes have not been archived.
 """
 
 
 def save_recent_changes(cluster: Cluster, access: Access, connect: Connect) -> Mapping[str, ArchiveReport]:
-    """Bring the change archive up to date, as a scheduled run does. This does not take a backup or raise errors.
+    """Bring the change archive up to date, as a scheduled run does, without taking a backup. Errors are not raised.
 
-    Return a report per repository, or an empty mapping if `keep_changes` is not set. A repository contains every change
-    up to its report's `revision`, which is 0 while another host maintains the archive. `paused` explains why later
-    changes are missing.
+    Return a report per repository, or an empty mapping if `keep_changes` is not set. Each report gives the `revision`
+    up to which all changes are archived, and the reason why later changes are missing (`paused`). The revision is 0 if
+    another host maintains the archive.
     """
     if cluster.tier.changes is None:
         return {}

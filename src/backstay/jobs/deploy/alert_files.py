@@ -20,7 +20,9 @@ from backstay.text.file_references import reference_to, referenced_file
 
 
 class AlertFiles(NamedTuple):
-    """The `alert` values with secrets replaced by file references, and the path and contents of each file to create."""
+    """The result of moving the secrets in the `alert` setting into files. `settings` contains the new values, which
+    refer to those files, and `new` maps the path of each file to create to its contents.
+    """
 
     settings: tuple[str, ...]
     new: Mapping[Path, str]
@@ -56,10 +58,10 @@ def plan_alert_files(settings: Iterable[str], directory: Path) -> AlertFiles:
 
 
 def with_known_values(settings: Iterable[str], values: Mapping[str, str]) -> list[str]:
-    """Replace each alert setting that refers to a file with the receiver that the file should contain. `values` maps
-    file paths to these receivers.
+    """Replace file references in the alert settings with the alert receivers that the files should contain. `values`
+    maps each file's path to its intended receiver.
 
-    The reference is left unchanged if its path is not in `values` or the file already contains the right receiver.
+    A reference is kept if the file already contains that receiver or is not listed in `values`.
     """
     result = []
     for setting in settings:

@@ -1,8 +1,8 @@
 """Decides which environment variables `deploy` saves for a host's systemd units. All functions are pure.
 
 An operator's shell may contain a personal access key with more permissions than the host should have. After the first
-deployment, a generic variable such as AWS_ACCESS_KEY_ID therefore never replaces a working credential, but a
-repository-specific variable (NAME_FOR_REPO) does.
+deployment, a generic variable such as AWS_ACCESS_KEY_ID therefore never replaces a working credential. To replace one,
+the operator must set the variable for a specific repository (NAME_FOR_REPO).
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -28,8 +28,8 @@ _PROVIDERS = {"aws-kms": "s3"}
 
 
 class Storage(NamedTuple):
-    """One of the cluster's repositories. `is_locked_out` is true if the repository's location is new to this host and
-    the host cannot open it.
+    """One of the cluster's repositories. `is_locked_out` is true if the repository is at a new location that this host
+    cannot open with its saved credentials.
     """
 
     name: str
@@ -57,8 +57,8 @@ class CredentialRequest:
 
 
 class CredentialPlan(NamedTuple):
-    """The new contents of the credentials file. `conflicts` lists the supplied environment variables that conflict with
-    the saved values, and `ignored` lists those that are not saved.
+    """The planned contents of the credentials file, as environment variables. Of the variables that the user supplied,
+    `conflicts` lists the ones that conflict with saved values, and `ignored` lists the ones that will not be saved.
     """
 
     variables: dict[str, str]
@@ -132,8 +132,8 @@ def conflict_error(conflicts: Sequence[str], storages: Sequence[Storage], file: 
 
 
 def _with_settings(saved: dict[str, str], general: Mapping[str, str], conflicts: Sequence[str]) -> CredentialPlan:
-    """Add the remaining environment variables that are not specific to a repository, if they may be saved. Report the
-    others as conflicting or ignored.
+    """Add the generic environment variables in `general` to the saved variables where this is allowed. The returned
+    plan lists the variables that could not be added as conflicting or ignored.
     """
     variables = saved | additions(saved, general)
     differing = [name for name, text in general.items() if variables.get(name, text) != text]
@@ -151,8 +151,8 @@ def _without_dropped(request: CredentialRequest) -> dict[str, str]:
 
 
 def _with_own(variables: Mapping[str, str], storage: Storage, own: Mapping[str, str]) -> dict[str, str]:
-    """Return `variables` with the environment variables for one repository (`own`) added. If the added variables
-    include a credential, all variables of the repository's old credential are removed first.
+    """Return `variables` with one repository's environment variables (`own`) added. A new credential replaces the
+    repository's old credential completely, so that none of the old credential's variables remain.
     """
     if has_login(storage.scheme, own):
         old = [own_variable(name, storage.name) for name in _login_names(storage.scheme)]
@@ -163,8 +163,8 @@ def _with_own(variables: Mapping[str, str], storage: Storage, own: Mapping[str, 
 def _with_locked_out(
     variables: dict[str, str], scheme: str, offered: Mapping[str, str], request: CredentialRequest
 ) -> dict[str, str]:
-    """Assign the new credential `offered` only to the repositories that the saved credential cannot open. `offered` is
-    a generic credential, meaning that the user did not supply it for a particular repository.
+    """Use a new generic credential (`offered`) only for the repositories that the saved credential cannot open. A
+    credential is generic if the user did not supply it for a particular repository.
     """
     storages = [storage for storage in request.storages if storage.scheme == scheme]
     locked_out = [
@@ -193,12 +193,12 @@ def _is_irrelevant(
     given: Mapping[str, str],
     request: CredentialRequest,
 ) -> bool:
-    """Check whether a generic credential (one that is not tied to a repository) is redundant. This is the case if
-    either of the following is true:
+    """Check whether a generic credential (one that is not tied to a repository) does not need to be saved. There are
+    two such cases:
 
-    * The same credential is already saved for one of the repositories. On the first deployment, a generic credential
-      must have been saved as well.
     * Every repository was given its own credential, and no key management service needs the generic one.
+    * The same credential is already saved for one of the repositories. This case does not apply to a first deployment
+      that has no generic credential yet.
     """
     names = [storage.name for storage in request.storages if storage.scheme == scheme]
     has_own = [has_login(scheme, own_variables(given, name)) for name in names]

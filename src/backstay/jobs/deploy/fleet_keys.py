@@ -1,9 +1,9 @@
 """The keys that `deploy` uses on the administrator's machine to create repositories and authorise hosts to write to
 them.
 
-A new repository is encrypted to the same public keys (recipients) as the existing repositories that were signed with
-the same recovery kit. These keys are read from the repositories' current trust documents, which list the authorised
-keys. A list in the kit or on this machine is not used, because it could contain a key that has since been removed.
+A new repository inherits its recipients (the public keys that backups are encrypted to) from the existing repositories
+that use the same recovery kit. The recipients are read from those repositories, because a list in the kit or on this
+machine could contain a key that has since been removed.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -74,8 +74,9 @@ class FleetKeys:
         """Return the recipients (public keys) to which a cluster's new repository will be encrypted. Raises
         `RecipientsTooFew`.
 
-        `documents` contains the signed documents of the cluster's existing repositories, from which recipients can be
-        inherited. `places` contains the locations of all of the cluster's repositories.
+        Unless the user specified recipients, they are inherited from existing repositories. `documents` contains the
+        signed metadata of the cluster's existing repositories, and `places` contains the locations of all of the
+        cluster's repositories.
         """
         readers = tuple(self.recipients)
         if not readers:

@@ -197,12 +197,11 @@ class HostRepositories:
                 put_break_hold(repository, points[-1:], BreakKind.NEW_HOSTS, key, now=now, entropy=os.urandom)
 
     def leave_forwarding(self, name: str, former_access: Access, now: datetime) -> None:
-        """Record a repository's new location in a note at its old location. This applies if this host is switching to a
-        copy of the repository `name`.
+        """If this host is switching to a copy of the repository `name`, leave a forwarding note at the old location
+        that points to the new one.
 
-        The note must be signed, and `copy --switch` cannot sign it on a machine that has not been granted write access
-        to the repository, so it is written here. Failures are reported but not raised, because the old storage may no
-        longer exist.
+        `copy --switch` cannot always write this note itself, because only a machine with write access to the repository
+        can sign it. Failures are reported but not raised, because the old storage may no longer exist.
         """
         if not self._has_moved(name):
             return
@@ -271,11 +270,11 @@ class HostRepositories:
         )
 
     def _forwarding(self, name: str, repository: Repository) -> str:
-        """Describe the note that `copy --switch` leaves at a repository's old location, or return "" if no such note
-        applies.
+        """Describe the forwarding note that `copy --switch` leaves at a repository's old location, or return "" if
+        there is none to report.
 
-        Anyone with write access can forge a note, so an unverified note is normally ignored. It is still reported if
-        this host is about to switch to this location.
+        Anyone who can write to the storage can forge a note. A note that cannot be verified is therefore reported only
+        if this host is about to switch to the location that contains it.
         """
         note = read_forwarding(repository)
         if note is None or (note.time is None and not self._has_moved(name)):

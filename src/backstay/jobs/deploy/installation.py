@@ -122,8 +122,8 @@ class Installation:
 
     @cached_property
     def storages(self) -> list[Storage]:
-        """The cluster's repositories, each with a flag for whether it is at a new location that the saved credentials
-        fail to open.
+        """The cluster's repositories. Each entry indicates whether the repository is at a new location that cannot be
+        opened with the saved credentials.
         """
         return [
             Storage(name, parse_location(location).scheme, self._is_locked_out(name))
@@ -201,8 +201,8 @@ class Installation:
 
     @contextmanager
     def changing(self) -> Iterator[None]:
-        """Mark the deployment as unfinished until the `with` block has started the units, so that the next `deploy` can
-        complete an interrupted one.
+        """Mark the deployment as unfinished while the `with` block runs, and clear the marker once the units have
+        started. If the deployment is interrupted, the marker tells the next `deploy` to complete it.
         """
         self.state.mkdir(mode=0o700, parents=True, exist_ok=True)
         self._unfinished_marker.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -246,7 +246,9 @@ class Installation:
 
     @property
     def _deployed_copy(self) -> Path:
-        """The path of a copy of the last deployed configuration, used to detect edits to a file that the units read in place."""
+        """The path of a copy of the last deployed configuration. If the units read the original file directly, this
+        copy is used to detect whether that file has been edited since.
+        """
         return StateDirectory(self.state).installed_units / f"{deployment_name(self.cluster.name)}.toml"
 
     @cached_property

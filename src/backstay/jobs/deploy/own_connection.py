@@ -23,12 +23,13 @@ def missing_files(cluster: Cluster) -> list[Path]:
 
 
 def own_connection(cluster: Cluster, installed: Cluster | None, root: Path) -> dict[str, str | Sequence[str]]:
-    """Return this host's overrides for the connection settings of `cluster`, which may have been written for another
-    host. The result is empty if no overrides are needed or none can be found.
+    """Return the connection settings of `cluster` that must be changed for this host, because the configuration may
+    have been written for another host. The result is empty if no changes are needed or no suitable settings can be
+    found.
 
-    The settings that are already installed on this host (`installed`) are preferred to discovered ones, because the
-    operator may have chosen them. If `cluster` has a single endpoint, it is assumed to be the other host's endpoint and
-    is replaced too.
+    Settings from this host's existing configuration (`installed`) are preferred to discovered ones, because the
+    operator may have chosen them. If `cluster` has a single endpoint, that endpoint is assumed to belong to the other
+    host and is replaced too.
     """
     missing = missing_files(cluster)
     if not missing:

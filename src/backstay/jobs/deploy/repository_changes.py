@@ -121,9 +121,9 @@ def needs_admission(name: str, host: str, label: str, facts: RepositoryFacts, *,
     """Check whether `host` still needs to be granted write access to the repository `name`. Raises `HostRefused` if the
     host's access has been revoked.
 
-    An attacker could delete a revoked signing key to make the host look new. A host without a signing key is therefore
-    looked up by its name, `label`. The exception is a recovery, in which a new machine is granted access even if it has
-    the name of a revoked host.
+    An attacker could delete a revoked host's signing key to make the host look new. A host without a signing key is
+    therefore also refused if its name (`label`) belongs to a revoked host. This name check is skipped during a
+    recovery, so that a new machine can take over the name of a revoked host.
     """
     if facts.is_admitted or facts.presence is Presence.UNREACHABLE:
         return False
@@ -142,11 +142,12 @@ def needs_admission(name: str, host: str, label: str, facts: RepositoryFacts, *,
 
 
 def _is_revoked(label: str, writers: Sequence[tuple[str, bool]]) -> bool:
-    """Check whether write access has been revoked for the host with this label, or for its latest possible replacement.
-    If several hosts have had the label, only the newest counts.
+    """Check whether write access has been revoked for the host with this label. If several hosts have had the label,
+    the newest one counts.
 
-    A replacement host gets its predecessor's label with a numeric suffix, such as `cp-2` for `cp`. However, `cp-2`
-    could also be an unrelated host, so a revoked `cp` still counts as revoked while `cp-2` is active.
+    A replacement host gets its predecessor's label with a numeric suffix, such as `cp-2` for `cp`, so `cp` also counts
+    as revoked if its latest replacement is revoked. The reverse does not apply: an active `cp-2` could be an unrelated
+    host, so it does not cancel the revocation of `cp`.
     """
     exact = [is_revoked for name, is_revoked in writers if name == label]
     if not exact:

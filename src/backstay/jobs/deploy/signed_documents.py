@@ -1,5 +1,5 @@
-"""Signs the hosts' repository documents with the recovery kit on the administrator's machine, so that the kit is never
-sent to a host.
+"""Signs the repository metadata that hosts need, such as the list of authorised keys. Signing takes place on the
+administrator's machine, so that the recovery kit is never sent to a host.
 """
 
 import os
@@ -23,8 +23,8 @@ from backstay.repository.trust.update import put_trust
 
 @contextmanager
 def verified(documents: Mapping[str, bytes]) -> Iterator[Repository]:
-    """Verify the documents received from a host and yield a temporary repository that contains them. Raises the same
-    errors as `open_repository`.
+    """Verify the signed repository metadata received from a host, and yield a temporary repository that contains it.
+    Raises the same errors as `open_repository`.
     """
     with _temporary_store() as store:
         for name, content in documents.items():
@@ -46,8 +46,9 @@ def sign_admission(
 
 
 def recipients_with_kit(readers: Sequence[TrustedRecipient], kit: RecoveryKit) -> tuple[TrustedRecipient, ...]:
-    """Return the recipients (public keys) for a new repository: `readers`, plus the recovery kit's key. If the kit does
-    not contain a decryption key, only `readers` is returned, and it is expected to include a key that is stored
+    """Return the recipients (public keys) for a new repository: `readers` and the recovery kit's key.
+
+    If the kit does not contain a decryption key, return only `readers`. One of those keys is then expected to be stored
     offline.
     """
     if not kit.identities:

@@ -36,8 +36,8 @@ class TimerCredentials:
     """The credentials that were passed to this command and that the scheduled backups of `cluster` also need. `config`
     is the path of the configuration file, and `configuration` is its new content.
 
-    A machine that does not take backups yet may be an operator's laptop. On such a machine, the credentials are saved
-    only if `sets_up` is true or the credentials file already exists.
+    A machine that does not take backups yet may be an operator's laptop. The credentials are saved on such a machine
+    only if the command sets it up for backups (`sets_up`) or the credentials file already exists.
     """
 
     def __init__(
@@ -58,8 +58,8 @@ class TimerCredentials:
 
     @property
     def unsaved(self) -> tuple[str, ...]:
-        """The environment variables that this command cannot save. The next command still needs them, so it must pass
-        them through sudo.
+        """The names of the environment variables that this command cannot save. The command that the operator runs next
+        still needs these variables, so they must be passed to it through sudo.
         """
         return () if self._may_save else tuple(self._given)
 

@@ -1,12 +1,11 @@
 """Saves environment variables from the user's shell to /etc/backstay/backstay-CLUSTER.env for the systemd units.
 
-`config init` and `config add` never overwrite generic credentials in the file, because the shell may contain an
-operator's personal key. They only add missing ones, although a repository-specific variable does replace its saved
-value.
+The shell may contain an operator's personal key, so `config init` and `config add` add missing credentials but do not
+overwrite generic ones. They replace a saved value only if the variable is for a specific repository.
 
 For `deploy`, the module `credential_changes` decides what is saved. Operators create a repository with their own key
-and then deploy with the host's key. A file that `config init` wrote and nobody has edited is therefore treated as not
-yet deployed.
+and then deploy with the host's key, which must replace it. If the file was written by `config init` and has not been
+edited since, `deploy` therefore treats the run as a first deployment.
 """
 
 import hashlib

@@ -99,16 +99,16 @@ class SourceRequest:
     command_for: CommandFor = command_on_this_host
     elsewhere: OtherHostSources = NO_OTHER_HOSTS
     defers: bool = False
-    """Whether the chosen backup may be left unread until later. If it is left unread, it is represented by an `UnreadBackup`."""
+    """Whether reading the chosen backup may be postponed. Until the backup is read, an `UnreadBackup` takes its place."""
     keeps_served_data: bool = False
-    """Whether to keep the local member's data exactly as etcd was serving it, even if its WAL or a backup contradicts
-    it. See `Candidate.keeps_database`.
+    """Whether to keep the local member's data exactly as clients last saw it, even if the member's WAL or a backup
+    contradicts that data. See `Candidate.keeps_database`.
     """
     api_servers: Mapping[str, HostKeys] = field(default_factory=dict)
     """The encryption keys of the API servers on other hosts, by host name.
 
-    For a join, this covers the hosts that are already running. When `recover --hosts` previews a recovery, it covers
-    all hosts except new ones, because that command installs any missing keys itself.
+    When this host joins a cluster, these are the hosts that are already running. When `recover --hosts` previews a
+    recovery, they are all hosts except new ones, because that command installs any missing keys itself.
     """
 
 
@@ -199,9 +199,9 @@ class SourceChooser(Closing):
         return api_servers
 
     def _stage_for(self, choice: SourceChoice, staged: FilesOfNewHost) -> FilesOfNewHost | None:
-        """Prepare the control-plane files from the chosen backup if the cluster has been reinstalled since that backup
-        was taken. The files that were prepared earlier (`staged`) come from the newest backup, so in that case they
-        belong to the wrong installation.
+        """Stage the control-plane files again, from the chosen backup, if the cluster has been reinstalled since that
+        backup was taken. The files that are already staged come from the newest backup, so they would belong to the
+        wrong installation. Return None if no new files were staged.
         """
         companions = caught(choice.companions)
         if isinstance(companions, errors.BackstayError) or choice.local.files is not None:
@@ -226,8 +226,7 @@ class SourceChooser(Closing):
         lockout = options.lockout
         if not choice.local.reads_log_of(comparison.member.files):
             members = [member for member in choice.facts.members if name_of(member) not in options.gone]
-            # The preview for `--hosts` rejects any plan that omits a member, so there is no need to look for absent
-            # members in that case.
+            # With `--hosts`, the preview has already rejected any plan that omits a member, so no member can be absent.
             others = {name_of(member) for member in (*members, *comparison.member.members) if member.name}
             absent = [] if options.is_stopped_first else sorted(others.difference(options.gone, [name]))
             lockout = find_lockout(
@@ -245,8 +244,8 @@ class SourceChooser(Closing):
     ) -> dict[str, KeyPlan]:
         """Determine the encryption keys that each API server needs to decrypt the data in the recovery source.
 
-        If `api_servers` is empty, there is no configuration to check. In that case, if the source is older data, return
-        a notice that lists the keys with which it is encrypted.
+        If `api_servers` is empty, there is no configuration to check. For a recovery to older data, the result then
+        contains only a notice that lists the keys with which that data is encrypted.
         """
         if reading.unread is not None or not (
             api_servers or (choice.why_incomplete and choice.facts.kubernetes_prefix)
@@ -340,11 +339,11 @@ class SourceChooser(Closing):
         options: RecoverOptions,
         refuse_running: Callable[[], None] = lambda: None,
     ) -> tuple[SourceComparison, Reading, SourceChoice]:
-        """Gather all recovery sources and select one. `--from` and `--at` restrict which source is selected, but all
-        sources are still gathered.
+        """Gather all recovery sources and select one. `--from` and `--at` affect only the selection, not which sources
+        are gathered.
 
-        If `--from` specifies the member's own files to be used as they are, and etcd will not be stopped first,
-        `refuse_running` is called so that the caller can reject a member that is still running.
+        A member's own files cannot be used as they are while etcd is running. If `--from` requests this and etcd will
+        not be stopped first, the `refuse_running` callback is called so that the caller can reject the request.
         """
         comparison = self._gather(found, member, etcd, beside, skip_hash_check=options.skip_hash_check)
         reader, named = comparison.reader, self._named
@@ -475,13 +474,13 @@ class SourceChooser(Closing):
         return next(filter(None, (backup.companions() for backup in backups)), ()) if backups else None
 
     def stage(self, companions: Sequence[CompanionFile] | None) -> FilesOfNewHost | None:
-        """Write the backed-up control-plane files for this new host to a staging directory. The recovery may later take
-        over the directory that contains them.
+        """Write the control-plane files from a backup to a staging directory on this new host. The recovery may later
+        take ownership of the files, so that they are not deleted on `close`.
         """
         if companions is None:
             return None
-        # With no files to stage, `stage` only reports that they are missing. In that case, use a directory that does
-        # not require root access.
+        # If there are no files, the call below only reports that they are missing, so use a directory that does not
+        # require root access.
         beside = _existing(self._host.path("/var/lib")) if companions else self._request.sources.access.scratch()
         scratch = self._new_directory(beside)
         return new_host.stage(companions, scratch, self._host, LocalDisk(), self._clock.now())
@@ -494,8 +493,8 @@ class SourceChooser(Closing):
 
 
 def _once_each(candidates: Sequence[Candidate], named: Found | None) -> list[Candidate]:
-    """Remove the discovered sources that duplicate the one that the user specified. The user's source inherits a
-    duplicate's ID, if it has none of its own, and any retention hold.
+    """Remove the discovered sources that duplicate the source that the user specified. If a duplicate is on hold, the
+    user's source is treated as on hold too. If the user's source has no ID, it takes the duplicate's ID.
     """
     if named is None:
         return list(candidates)

@@ -82,8 +82,8 @@ def search_for(
 ) -> Search:
     """Determine what `doctor` examines. The `looked_at` field of the result explains the choice.
 
-    `data_dir` has two meanings. If the host has several etcd instances or `selects` is true, it selects one instance.
-    Otherwise, `doctor` examines only the files in that directory.
+    `data_dir` normally makes `doctor` examine only the files in that directory. If the host has several etcd instances
+    or `selects` is true, it instead selects the instance that uses that directory.
 
     `identities` are the private keys given with `--identity`, which decrypt the control-plane files in the backups.
     """
@@ -191,8 +191,8 @@ def _reach(connection: ConnectionSettings, discovery: EtcdHost, host: Host, envi
 def _examined(
     discovery: EtcdHost, connection: ConnectionSettings, options: ConnectionOptions | None, host: Host
 ) -> tuple[Installation | None, tuple[str, ...]]:
-    """Return the etcd installation that `doctor` examines and all of its addresses. The installation is None if etcd is
-    not on this host, which may still take its backups.
+    """Return the etcd installation that `doctor` examines and all of its addresses. If etcd runs elsewhere, the
+    installation is None, but the addresses are still returned because this host may back up that etcd.
     """
     if etcd := discovery.chosen or unmanaged_etcd(discovery, options, host):
         return etcd, etcd.client_urls

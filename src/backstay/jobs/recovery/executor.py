@@ -33,7 +33,9 @@ class Ending(Protocol):
     """The interface for the final steps of a recovery on one or more hosts."""
 
     def outcome_of(self, report: Any) -> RecoverySummary | None:
-        """Return the outcome to record in the audit log, or None if the operation is not a cluster-level event."""
+        """Return the summary to record in the audit log, or None if the operation is not recorded because it is not an
+        event for the cluster as a whole.
+        """
 
     def record(self, entry: Entry) -> None:
         """Add `entry` to the repositories' audit log. Errors are ignored."""

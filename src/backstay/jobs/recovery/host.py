@@ -129,8 +129,9 @@ class RecoveryHost:
     def observe(self, *, is_recovered: bool = False) -> ClusterState | None:
         """Return the cluster's state as seen from this host, or None if the host has no etcd member.
 
-        This also looks for the members listed in the host's last backups and compares the members' hashes. If
-        `is_recovered` is true, the host has just done both while joining the cluster, so they are skipped.
+        This normally also looks for the members listed in the host's last backups, and compares the members' hashes.
+        Both checks are skipped if `is_recovered` is true, because the host has just performed them while joining the
+        cluster.
         """
         if (etcd := self.discover().chosen) is None or etcd.data_dir is None:
             return None
@@ -143,7 +144,9 @@ class RecoveryHost:
         return with_hashes(state, etcd, self.tools.clock)
 
     def url_to_join(self, *, prints_steps: bool) -> str | None:
-        """Return the URL of the other members if this host should join them, or None. Raises the same errors as `decide_join`."""
+        """Return the URL through which this host should join the other members, or None if it should not join. Raises
+        the same errors as `decide_join`.
+        """
         if (state := self.observe()) is None:
             return None
         decision = decide_join(state, prints_steps=prints_steps)
@@ -174,8 +177,11 @@ class RecoveryHost:
         return external_etcd(self.discover()) is not None or self.facts().api_server_port is not None
 
     def wait_for_kubectl(self) -> str:
-        """Wait for kubectl to work on this host after a recovery. Return the reason for failure, or "" if kubectl
-        works. Also return "" if the host has no API server or admin.conf, or if admin.conf uses the `unrouted` address.
+        """Wait for kubectl to work on this host after a recovery. Return the reason for failure, or "" if kubectl works
+        or the check is skipped.
+
+        The check is skipped if the host has no API server or admin.conf. It is also skipped if the address in
+        admin.conf has already been reported as not routing to the recovered cluster.
         """
         host, clock = self.tools.host, self.tools.clock
         if not file_status.exists(host.path(ADMIN_CONF)) or not self.has_api_server():

@@ -48,9 +48,9 @@ class BootstrapJob:
     build: BackgroundTask[Path] | None
 
     def refuse_unasked(self, typed: str) -> None:
-        """Raise an error unless the recovery may go ahead. The safety check and the other hosts must allow it, and the
-        operator must have made any required choice of PKI keys. `typed` is the name that the user entered as
-        confirmation.
+        """Raise an error if the recovery must not go ahead: if the safety check or another host does not allow it, or
+        if the operator has yet to choose which PKI keys to use. `typed` is the name that the operator entered to
+        confirm the recovery.
         """
         refuse_unasked(self.planned.facts, typed, self.planned.options.gone)
         if self.planned.plan.pki is PkiAction.ASK:
@@ -59,8 +59,8 @@ class BootstrapJob:
     def run(self, typed: str, *, has_asked: bool) -> RecoverReport:
         """Run the recovery. Raises `BackupUnreadable` or any error from `Recovery.begin`.
 
-        If `has_asked` is true, the safety checks are repeated, because the situation may have changed during the
-        prompt.
+        If the operator was prompted for confirmation (`has_asked`), the safety checks are repeated, because the
+        situation may have changed in the meantime.
         """
         plan, facts, options = self.planned
         tools = self.here.tools
@@ -79,10 +79,10 @@ class BootstrapJob:
 
 @contextmanager
 def bootstrap_job(here: RecoveryHost, planned: PlannedBootstrap, *, will_ask: bool) -> Iterator[BootstrapJob]:
-    """Yield a `BootstrapJob`. Where possible, the new data directory is written in the background while the operator
-    reviews the plan.
+    """Yield a job that bootstraps a cluster from the plan. Where possible, the new data directory is written in the
+    background while the operator reviews the plan.
 
-    Data that the recovery has not used is deleted on exit.
+    If the recovery has not used that data by the end of the `with` block, the data is deleted.
     """
     plan = planned.plan
     choice = planned.facts.choice
@@ -128,11 +128,11 @@ class RollbackJob:
 def plan_stop(
     here: RecoveryHost, leaving: str, founder: str, answers: Answers
 ) -> tuple[StandByPlan | LeavePlan, HostFacts]:
-    """Return a plan that keeps etcd stopped on this host until the cluster has been recovered on `founder`, its new
-    first member.
+    """Return a plan that keeps etcd stopped on this host until the cluster has been recovered. `founder` is the host
+    that will be the recovered cluster's first member.
 
     `leaving` optionally specifies a member to remove from the cluster first. If that member is on another host, the
-    plan only removes it, and etcd keeps running on this host.
+    plan only removes the member and leaves etcd running on this host.
     """
     recovery = here.recovery
     host = here.tools.host

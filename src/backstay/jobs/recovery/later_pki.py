@@ -85,8 +85,8 @@ class PkiJob:
 
 
 def only_pki_is_missing(here: RecoveryHost) -> SavedPki | None:
-    """Check whether the backed-up PKI keys are all that this host's recovered cluster still needs, and return those
-    keys if so. Return None if no keys are needed, or if etcd's data must be restored too.
+    """Return the backed-up PKI keys if restoring them is the only step left in this host's recovery. Return None if no
+    keys are needed, or if etcd's data must be restored too.
     """
     tools = here.tools
     if here.recovery.stopped() is not None or (pki := awaited_pki(tools.host, tools.disk, tools.clock.now())) is None:

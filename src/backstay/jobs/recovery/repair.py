@@ -23,15 +23,19 @@ from backstay.telemetry import Progress, Reporter, SilentProgress
 
 _log = logging.getLogger(__name__)
 _QUOTA_REACHED = "etcd has reached its quota"
-"""The reason given for compacting etcd even if some changes have not been saved to a repository. It always applies,
-because a repair compacts etcd only when the quota has been reached.
+"""The reason that a repair gives for compacting etcd even if some changes have not been archived. A repair compacts
+etcd only when the quota has been reached, so this reason is always accurate.
 """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DoctorJob:
-    """One run of `doctor`. `search` finds what to examine, and `checks` are the checks to run on it. Findings whose
-    code is in `skipped` are suppressed. `has_driver` is true if the run was started with `--hosts`.
+    """One run of `doctor`.
+
+    * `search`: a callback that determines what to examine
+    * `checks`: the checks to run
+    * `skipped`: the codes of the findings to suppress
+    * `has_driver`: whether the run was started with `--hosts`
     """
 
     host: LocalHost

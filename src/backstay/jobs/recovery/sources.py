@@ -115,7 +115,9 @@ class RecoverySources(Closing):
         self._listed_backups: list[Backups] = []
         self._plain_folders: list[Path] = []
         self.own_backups: list[list[LastBackup]] = []
-        """What this host has recorded about the backups of its local etcd. The `recall` method loads these records."""
+        """This host's records of the backups of its local etcd, as one list per destination. Empty until `recall` has
+        loaded them.
+        """
         self.state_directory = state_directory_below(host.root, sources.access)
         self.max_key_loss = MAX_KEY_LOSS
 
@@ -151,8 +153,8 @@ class RecoverySources(Closing):
         self.own_backups = own_backups(etcd, access, self._host, cluster)
 
     def known(self, found: EtcdHost, urls: Sequence[str], own: MemberFiles | None) -> list[Candidate]:
-        """Return the backups that this host knows about for the etcd at `urls`. The `own` argument identifies that
-        etcd's data files.
+        """Return the backups of the etcd at `urls` that this host knows about. `own` identifies that etcd's data files
+        on this host.
         """
         places = caught(partial(self._places, urls))
         candidates = [unreachable("backstay.toml", places)] if isinstance(places, BackstayError) else []
@@ -213,7 +215,7 @@ class RecoverySources(Closing):
     def saved_keys(self, first: Callable[[], Sequence[CompanionFile]] = tuple) -> Iterator[str]:
         """Yield the EncryptionConfigurations that were saved with backups.
 
-        The files that the callback `first` returns are searched first, followed by every readable backup in the
+        The search starts with the files returned by the `first` callback. It then covers every readable backup in the
         locations that have been listed so far.
         """
         self._progress.begin("searching the backups for encryption keys", None)
@@ -231,8 +233,8 @@ class RecoverySources(Closing):
     def _at_remembered(self, location: str, folders: list[Path], *, is_configured: bool) -> list[Candidate]:
         """Return the backups at a location that this host has used before but that is not in backstay.toml.
 
-        If the location is a directory of plain backup files rather than a repository, its backups are not returned. The
-        directory is appended to `folders` instead.
+        If the location is a directory of plain backup files rather than a repository, append it to `folders` instead of
+        listing its backups.
         """
         folder = Path(location)
         if folder.is_absolute() and self._why_silent(folder) is None and file_status.is_dir(folder):
@@ -246,8 +248,8 @@ class RecoverySources(Closing):
             "this host previously saved a backup to this location. To use that backup, specify the repository with "
             "--from or the path to backstay.toml with --config"
         )
-        # If this host has a configuration, the repository must have been removed from it. Do not report the repository
-        # as unreachable in that case.
+        # If this host has configured destinations, this location must have been removed from backstay.toml, so do not
+        # report it as unreachable.
         return [] if is_configured else self._unreachable(location, location, problem)
 
     def _listed_at(self, location: str) -> list[Candidate]:

@@ -44,9 +44,9 @@ class FormatUpgrade:
 def plan_upgrade(repository: Repository, access: Access) -> FormatUpgrade:
     """Plan the format upgrade of `repository`. Raises `Usage` if it needs an upgrade but is a replica.
 
-    A corrupt catalogue also raises an error, because one of the numbered trust documents, which record the trusted
-    keys, may be missing. The upgrade would then write a new trust document with the same number. If the missing
-    document revoked a key, its loss could go unnoticed.
+    An error is also raised if the repository's catalogue is corrupt, because a trust document (a numbered record of the
+    trusted keys) may then be missing. The upgrade would write a new trust document with the same number, and so could
+    hide the loss of one that revoked a key.
     """
     last_backups = {point.writer: point.time for point in read_catalogue(repository).require_intact().points}
     writers = (writer for writer in repository.trust.writers if writer.revoked is None)
@@ -66,9 +66,9 @@ def plan_upgrade(repository: Repository, access: Access) -> FormatUpgrade:
 def upgrade_format(repository: Repository, root: SigningKey, access: Access) -> None:
     """Upgrade the repository to the newest format. Raises the same errors as `put_trust`.
 
-    A replica must stay identical to its source repository, but only the host that created the replica knows that it is
-    one. Another host may therefore upgrade the two separately. To make the results byte-identical, the new trust
-    document (the signed record of who has access) reuses the timestamp of the previous one.
+    The upgrade writes a new trust document (the signed record of who has access). It reuses the previous document's
+    timestamp, so that upgrading a repository and its replica separately leaves the two byte-identical. Separate
+    upgrades cannot be ruled out, because only the host that created a replica can recognise it as one.
     """
     put_trust(repository, root, now=repository.trust.time)
     remember_trust(access, repository)

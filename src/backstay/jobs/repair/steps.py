@@ -43,8 +43,8 @@ class RepairResult:
 
 
 class Repair:
-    """A repository repair. `request` describes the full backup to take afterwards; its source is empty if the user did
-    not specify one.
+    """A job that repairs a repository. `request` describes the full backup to take afterwards. The request's source is
+    empty if the user did not specify what to back up.
 
     The constructor raises `Usage` if the repository is a replica that can only be repaired from its original.
     """

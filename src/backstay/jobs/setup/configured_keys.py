@@ -62,12 +62,12 @@ def setup_keys(
     *,
     lost: RepositoryEntry | None = None,
 ) -> SetupKeys | None:
-    """Return the keys of the first encrypted repository in `entries` that this host writes to. If there is no such
-    repository, use the keys that this host has recorded for `lost`, the repository being recreated. The recovery kit is
-    read from `kit_file` or searched for in `directories`.
+    """Return the keys for a new repository to inherit. They are taken from the first encrypted repository in `entries`
+    that this host writes to. If there is none, they are taken from this host's record of the repository that is being
+    recreated (`lost`). The recovery kit is read from `kit_file` or searched for in `directories`.
 
-    Only repositories that this host writes to are used, because the host has pinned their root keys. An attacker who
-    controls the storage therefore cannot add a recipient.
+    This host has pinned the root keys of the repositories that it writes to. Using only those repositories prevents an
+    attacker who controls the storage from adding a recipient.
 
     Raises `SigningKeyInvalid` if `kit_file` is the wrong kit, or if the recovery kit has been replaced and the new kit
     is not available.

@@ -159,8 +159,8 @@ def replace_in_all(
 
 
 def settings_with(publics: Collection[str], configuration: Configuration | None) -> Iterator[str]:
-    """Yield the settings in backstay.toml that list one of these public keys as a recipient. Files that were already
-    encrypted under these settings cannot be switched to a new key.
+    """Yield the names of the settings in backstay.toml that list one of these public keys as a recipient. Replacing the
+    key does not affect files that have already been encrypted to the recipients in these settings.
     """
     if configuration is None:
         return
@@ -279,8 +279,9 @@ def _refuse_used(key: NewKey, repositories: Collection[Repository], kits: Kits, 
     """Raise `TargetExists` if `key` is left over from an earlier key replacement. Such a key must not be mistaken for a
     new key or trusted again.
 
-    A replacement saves all of its new keys before the repositories trust any of them. If one key is already trusted
-    while another has not been saved yet, the trusted key must therefore come from an earlier replacement.
+    A key that a repository already trusts could also come from an interrupted attempt at this replacement. However, a
+    replacement saves all of its new keys before any of them is trusted. If another key has not been saved yet
+    (`has_unsaved`), a trusted key must therefore be from an earlier replacement.
     """
     is_used = key.kit is not None and all(kit.keys.root == key.kit.root for kit in kits.given)
     for repository in repositories:

@@ -125,10 +125,10 @@ def cluster_status(
     unreachable: Mapping[str, errors.BackstayError] | None = None,
     is_own_run: bool = False,
 ) -> ClusterStatus:
-    """Read the repositories of `cluster` and this host's local state, and evaluate the backup status.
+    """Determine the backup status of `cluster` from its repositories and this host's local state.
 
-    `unreachable` lists destinations to skip because the caller has just failed to reach them or knows that they would
-    hang. `is_own_run` means that the caller holds the run lock.
+    The destinations in `unreachable` are not contacted, because the caller has just failed to reach them or knows that
+    they would hang. Set `is_own_run` if the caller is the backup run that holds the lock.
     """
     now = SystemClock().now()
     copies = wiring.copies(cluster, promise)
@@ -201,8 +201,10 @@ def _defragmentation(cluster: Cluster, state: Path, now: datetime) -> str:
 
 
 def _etcd_health(cluster: Cluster, state: Path) -> EtcdHealth | None:
-    """Return etcd's last recorded health. If the `watch` setting is disabled, return it only if it shows an outage,
-    because scheduled runs record outages regardless of that setting.
+    """Return etcd's last recorded health.
+
+    If health monitoring (the `watch` setting) is disabled, only an outage is returned, because scheduled runs still
+    record outages.
     """
     health = read_etcd_health(state, cluster.name)
     return health if cluster.watch or (health is not None and health.has_outage) else None
@@ -221,8 +223,8 @@ def kept_changes(cluster: Cluster, state: Path) -> dict[str, status_files.Archiv
 
 
 def _receivers(access: Access) -> Resolved:
-    """Return the alert receivers. An environment variable overrides those in backstay.toml, so the variables that
-    `deploy systemd` has saved for the units are also checked.
+    """Return the alert receivers. An environment variable can override the receivers in backstay.toml. That variable is
+    also looked up in the environment that `deploy systemd` saved for the systemd units.
     """
     if access.configuration is None:
         return Resolved((), ())
@@ -251,8 +253,8 @@ def _lacking(copies: Sequence[ConfiguredCopy]) -> list[Finding]:
 
 
 def _with_attempts(copy: CopyStatus, memory: CopyMemory) -> CopyStatus:
-    """Add this host's scheduled runs to the status of a destination (`copy`) and return the result. Failed runs are not
-    reported if a backup has been taken since.
+    """Return the status of a backup destination (`copy`) with this host's scheduled runs added. Failures are not
+    reported if a later backup succeeded.
     """
     # Backups that were taken outside this host's scheduled runs are recorded as successful runs with zero duration.
     # Skip them.
@@ -292,11 +294,11 @@ def copy_status(copy: Copy, answer: CopyState | errors.BackstayError, archive_pr
 
 
 def unstarted_backups(cluster: Cluster, access: Access, newest: datetime | None, interval: timedelta) -> list[Problem]:
-    """Report a problem if backups have not resumed since `recover` rebuilt this host, because the host still has no
-    signing keys or no timer.
+    """Report a problem if `recover` has rebuilt this host but backups have not resumed, because the signing keys or the
+    timer are still missing.
 
-    Cron or another host may be taking the backups instead. The problem is therefore not reported if the latest backup
-    (`newest`) was taken more than `interval` after the recovery.
+    Nothing is reported if the newest backup was taken more than one `interval` after the recovery, because cron or
+    another host may be taking the backups.
     """
     # Most hosts have no recovery journals. Returning early avoids importing the recovery modules.
     if not os.path.isdir(access.root / _JOURNALS):
@@ -315,8 +317,8 @@ def unstarted_backups(cluster: Cluster, access: Access, newest: datetime | None,
 
 
 def _time_of_rebuild(access: Access, *, is_by_hand: bool) -> datetime | None:
-    """Return the time of the recovery that installed this machine's files. If they were installed manually, use the
-    latest completed recovery.
+    """Return the time at which a recovery rebuilt this host, or None. If the operator installed the host's files
+    manually (`is_by_hand`), the latest completed recovery is used.
     """
     # Errors can be ignored: only root can read the recovery journals, and `doctor` reports corrupt ones.
     with suppress(OSError, errors.FormatInvalid):
@@ -329,7 +331,9 @@ def _time_of_rebuild(access: Access, *, is_by_hand: bool) -> datetime | None:
 
 
 def lockout_findings(cluster: Cluster, access: Access, now: datetime) -> list[Finding]:
-    """Return a finding that nodes and users are locked out if a recovery kept the PKI keys of a new installation."""
+    """Report that nodes and users are locked out if, after a recovery, this host uses the CA and service account
+    signing key of a new installation instead of the ones in the backup.
+    """
     journals = (access.root / top.lstrip("/") for top in (RECOVERY_JOURNALS, CLUSTER_JOURNALS))
     if not any(map(os.path.isdir, journals)):  # Most hosts return here, which avoids the imports below.
         return []

@@ -32,11 +32,11 @@ _AFTER_TEST = (
 def keys_on_host(
     cluster: Cluster, access: Access, states: Sequence[CopyState], now: datetime, *, is_observer: bool
 ) -> Iterator[Finding]:
-    """Check the private key files of `cluster` on this host, update the host's records of them, and yield at most one
-    finding.
+    """Yield a warning or a note if private key files of `cluster` are still on this host, and update the host's records
+    of those files.
 
-    `states` describes the repositories that could be read. If `is_observer` is true, this host is not the one being
-    backed up, so it is safe to keep private keys on it.
+    `states` describes the repositories that could be read. `is_observer` means that this host is not the one being
+    backed up, so it is a safe place for private keys.
     """
     if access.configuration is None or access.configuration.file is None:
         return
@@ -48,8 +48,8 @@ def keys_on_host(
         yield from _note(present, configuration_file, "")
         return
     if os.path.islink(configuration_file.with_name("..data")):
-        # The configuration is mounted from a ConfigMap, so this pod cannot check whether the key files created on its
-        # node still exist.
+        # The configuration is mounted from a ConfigMap, so this is a pod. It cannot see the key files that were created
+        # on its node, so assume that they still exist.
         present.update(file.path for file in known)
     has_tested_copy = _has_tested_copy(custody, encrypted, known)
     files = review(known, present, now, has_tested_copy=has_tested_copy)
@@ -64,9 +64,7 @@ def keys_on_host(
 def _key_files(
     cluster: Cluster, access: Access, configuration_file: Path, custody: KeyCustody, states: Sequence[CopyState]
 ) -> tuple[list[KeyFile], set[str]]:
-    """Return the private key files that this host has recorded for `cluster`, and the paths of the cluster's private
-    key files that currently exist.
-    """
+    """Return this host's records of the private key files of `cluster`, and the paths of the key files that still exist."""
     recipients = {recipient for state in states for recipient in state.recipients}
     needed = _maintenance_identities(cluster, access)
     usual = _usual_paths(cluster, configuration_file, access.state_directory) - needed
@@ -77,11 +75,11 @@ def _key_files(
 
 
 def _has_tested_copy(custody: KeyCustody, states: Sequence[CopyState], files: Sequence[KeyFile]) -> bool:
-    """Check whether the private keys are known to have working copies outside this host.
+    """Check whether working copies of the private keys are known to exist outside this host.
 
-    Each repository, and each set of new key files, needs at least one key whose off-host copy has been tested. Only
-    current keys count, because testing an old key does not show that its replacement has a copy. Test results are saved
-    locally because they expire from the repository.
+    For each repository, and for each set of new key files, at least one key must have been tested from a copy
+    elsewhere. A test of a replaced key does not count, because it does not show that the new key has a copy. The
+    repository does not keep test results forever, so they are also saved locally.
     """
     elsewhere = {recipient for state in states for recipient in state.tested_elsewhere}
     custody.remember_tested(elsewhere)

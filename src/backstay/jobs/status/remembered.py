@@ -23,8 +23,8 @@ from backstay.telemetry import SilentReporter
 
 
 def remembered_problems(last_backups: Iterable[LastBackup], access: Access, host: Host) -> tuple[Finding, ...]:
-    """Return the problems that `status` would report for the destination of each backup in `last_backups`. A remote
-    destination is not checked and only produces a note.
+    """Check the destinations that the backups in `last_backups` were written to, and return the problems that `status`
+    would report. Remote destinations are not checked; an informational finding is returned for them instead.
     """
     return tuple(finding for last in last_backups for finding in _current_problems(last, access, host))
 

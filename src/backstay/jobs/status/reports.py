@@ -52,10 +52,10 @@ class ReportPeriod(NamedTuple):
 
 
 class _Reading(NamedTuple):
-    """The data read from one backup destination for a report.
+    """The data that a report has read from one backup destination.
 
-    `glance` is a quick, partial view of the destination's state, based only on the newest backup and the audit log.
-    `is_expensive` is true if reading the full state would take many requests.
+    `glance` is a partial status, built from only the newest backup and the audit log. `is_expensive` is true if the
+    full status would take many requests to read.
     """
 
     record: Record
@@ -150,8 +150,8 @@ def _own_record(repository: Repository, record: Record, state: WriterState, clus
 
 
 def _glance(repository: Repository, cluster: str, record: Record, now: datetime) -> CopyState:
-    """Build a partial state from the newest backups only. If the latest backup is dated in the future, use the time of
-    an earlier backup from the audit log.
+    """Build a partial status of the repository without reading its older backups. If the latest backup has a timestamp
+    in the future, the time of the last backup is taken from the audit log instead.
     """
     latest = latest_of(read_heads(repository, now, cluster).newest, (), now)
     own = (entry.time for entry in record.entries if entry.kind is Kind.BACKUP and entry.subject and entry.time <= now)

@@ -49,8 +49,8 @@ def _timers(cluster: Cluster, access: Access) -> tuple[Path, Path]:
 def timer_note(cluster: Cluster, access: Access, newest: datetime | None, interval: timedelta) -> Finding | None:
     """Return a finding if the backup timer has been removed or runs too infrequently.
 
-    A removed timer is not reported if backups have continued without it, because cron or another host may have taken
-    over. This is assumed if the newest backup was taken more than one `interval` after the removal.
+    The removal is not reported if the newest backup was taken more than one `interval` after it, because cron or
+    another host may have taken over.
     """
     own, packaged = _timers(cluster, access)
     if os.path.lexists(packaged):

@@ -106,8 +106,8 @@ def revalidate(move: Move) -> Move:
 
 
 def timer_credentials(move: Move, access: Access) -> list[TimerCredentials]:
-    """Return the credentials in `access` that scheduled backups need. Raises `StorageDenied` if saving them would make
-    a repository inaccessible.
+    """Return the credentials to save so that scheduled backups can reach the new location. Raises `StorageDenied` if
+    saving them would make a repository inaccessible.
     """
     credentials = [
         TimerCredentials(
@@ -157,11 +157,10 @@ def _is_inside(inner: str, outer: str) -> bool:
 
 
 def adopt_copy(location: str, access: Access) -> None:
-    """Register the repository at `location` as a replica if it is a copy of the repository that this host has used so
-    far.
+    """If the repository at `location` is a copy of the one that this host has used so far, register it as a replica.
 
-    This host may have taken a backup at the old location after the copy was made. That backup is missing from the copy,
-    which must not be mistaken for a rollback of the repository.
+    The copy does not contain any backup that this host took at the old location after the copy was made. Without the
+    registration, it would look as if the repository had been rolled back.
     """
     with opened_store(location, access, read_only=True) as store:
         copy = open_repository(store, ())

@@ -2,9 +2,12 @@
 
 1. Copy and verify everything without locking, so that scheduled backups continue.
 2. Wait for commands and scheduled runs on this host that are modifying the repository, and block new ones.
-3. Copy anything written in the meantime, write the forwarding note, and check once more. Commands on other hosts look
-   for the note after writing, so either the final check copies their change or they report the move.
+3. Copy anything written in the meantime, store a pointer to the new location in the old repository, and check for
+   changes once more.
 4. Update the current backstay.toml and save the credentials.
+
+Commands on other hosts look for the pointer after they write. Their change is therefore either copied by the final
+check, or they report that the repository has moved.
 
 The backups at the source are never modified. If the command is killed at any step, rerunning it completes the move.
 """
@@ -87,8 +90,8 @@ class Switch:
         """Copy and verify the repository without locking it. Raises the same errors as `VerifiedCopy.update`."""
         note = read_forwarding(self._source)
         if note is not None and note.location != self._full_location and not self._move.is_done:
-            # Report that the repository has already been moved. This is skipped if the forwarding note was left by an
-            # interrupted attempt, or if this command will remove the note.
+            # The repository already points to a different new location, so report that it has been moved. A pointer
+            # that an interrupted attempt left, or that this command will remove, is not reported.
             report_forwarding(self._source)
         for _ in range(_UNLOCKED_UPDATES - 1):
             self._update()
@@ -107,8 +110,8 @@ class Switch:
                 report = self._update()
                 kept_slots = self._prepare_target(report)
                 write_location(move)
-            # Save the credentials only after updating backstay.toml, because they are keyed by repository name and the
-            # old location would reject them.
+            # Save the credentials only after updating backstay.toml. They are stored under the repository's name, so
+            # until then they would be sent to the old location, which would reject them.
             self._progress.finish()
             for one in credentials:
                 one.save(self._reporter)
@@ -145,8 +148,8 @@ class Switch:
     def _update(self) -> CopyReport:
         if self._move.is_done:
             return self._copy.update(self._source)
-        # Register the replica on this host before writing the first object. Otherwise, an incomplete copy could be
-        # mistaken for a repository that was rolled back to an earlier state.
+        # Before writing the first object, record on this host that the target is a replica. Otherwise, an incomplete
+        # copy would look like a repository that has been rolled back.
         return self._copy.update(self._source, lambda: self._target_state.pin(self._source.description.root))
 
     @contextmanager
@@ -227,10 +230,11 @@ class Switch:
 
 
 def _remove_former_slots(source: Repository, copy: Repository) -> int:
-    """Delete removed recipients' key slots that exist only in `copy`. Return the number that could not be deleted.
+    """Revoke the access of removed keys to the copied repository, by deleting their key slots (the data keys encrypted
+    for them). Return the number of slots that could not be deleted.
 
-    Copying does not delete objects, so a key that was replaced after its slots were copied could otherwise still
-    decrypt the backups.
+    Copying never deletes objects. If a key was replaced after its slots had been copied, the slots remain in `copy`,
+    and the old key could still decrypt the backups. Slots that also exist in `source` are kept.
     """
     in_source = set(slot_names(source))
     stale = tuple(name for name in plan_rewrap(copy, copy.trust.recipients).stale if name not in in_source)

@@ -21,8 +21,8 @@ class Copy(NamedTuple):
 class CopyAnswer(NamedTuple):
     """The best search result across all repositories.
 
-    If the result is not exact, a repository that could not be searched may contain a better one. `warnings` then has an
-    entry for each such repository.
+    `warnings` lists the repositories that could not be searched, because they may contain a better result. It is empty
+    if the exact restore point was found.
     """
 
     copy: Copy
@@ -42,8 +42,8 @@ def search_copies(copies: Sequence[Copy], search: Callable[[Copy], StateChoice])
     """Search the repositories in `copies` and return the best result. The repository with the newest data must be
     first.
 
-    An inexact result may be out of date if a repository with newer data could not be searched. In that case, that
-    repository's error is raised, so that stale data is not presented as current.
+    If the exact restore point was not found and the search failed in a repository with newer data, the result may be
+    out of date. The error from that repository is then raised, so that stale data is not presented as current.
     """
     answers: list[CopyAnswer] = []
     failures: dict[str, errors.BackstayError] = {}
@@ -69,8 +69,8 @@ def search_copies(copies: Sequence[Copy], search: Callable[[Copy], StateChoice])
 
 
 def is_certain(choice: StateChoice) -> bool:
-    """Check whether searching other repositories is unnecessary because none can offer a better restore point. This is
-    the case if this repository contains every change from the chosen restore point to the present.
+    """Check whether the other repositories can be skipped. They cannot offer a better restore point if this repository
+    contains every change from the chosen restore point to the present.
     """
     if choice.likely.gap is not None:
         return False
@@ -97,12 +97,12 @@ def _is_final(choice: StateChoice) -> bool:
 
 
 def _merit(choice: StateChoice) -> tuple[bool, int, bool, int]:
-    """Return the sort key for ranking search results. The criteria are, in order:
+    """Return the sort key for ranking search results. In order of importance, a result is better if:
 
-    * The result would undo a deletion, or undo an edit that the user wants to overwrite.
+    * It undoes a deletion, or an edit that the user wants to overwrite.
     * Its restore point is later.
-    * Its history is more complete.
-    * It offers more alternatives.
+    * Its history has no gap.
+    * It offers more alternative restore points.
     """
     accident = choice.accident
     if accident is None:

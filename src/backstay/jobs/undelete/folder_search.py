@@ -49,8 +49,8 @@ class _File:
 class FolderSearch(Closing):
     """A search for deleted or changed objects in one directory of snapshots.
 
-    `newest` contains the objects of the newest snapshot, and calling `older` lists the earlier files, newest first. In
-    each result, the `at` field is a revision.
+    `newest` contains the objects in the newest snapshot. `older` is a function that lists the earlier snapshot files,
+    newest first. In the restore points that the search returns, `at` is a revision number if it is set.
     """
 
     def __init__(
@@ -71,8 +71,8 @@ class FolderSearch(Closing):
     def choose(self, scope: Scope, present: Present) -> StateChoice:
         """Select the newest snapshot that still contains a lost object.
 
-        A deletion that happened before the last scheduled snapshot may have been intentional. In that case, the last
-        scheduled snapshot is offered as an alternative, unless the user specified the object by name.
+        If the object was deleted before the last scheduled snapshot, the deletion may have been intentional. That
+        snapshot is then offered as an alternative, unless the user asked for the object by name.
         """
         file = self._newest
         newest = self._choose_in(file, scope, present)
@@ -102,8 +102,8 @@ class FolderSearch(Closing):
     def choose_for_copy(self, scope: Scope, present: Present) -> StateChoice:
         """Select the snapshot from which to copy objects.
 
-        If the newest snapshot contains the objects in `scope`, it is used. Unlike `choose`, this method then does not
-        search older snapshots, because a copy should not bring back objects that were deleted earlier.
+        If the newest snapshot contains the objects in `scope`, older snapshots are not searched, because a copy should
+        not bring back objects that were deleted earlier. Otherwise, this is the same as `choose`.
         """
         if Losses(self._newest.objects, scope).has_scope():
             return self._choose_in(self._newest, scope, present)
@@ -143,8 +143,8 @@ class FolderSearch(Closing):
         self._opened.close()
 
     def _choose_in(self, file: _File, scope: Scope, present: Present) -> StateChoice:
-        """Return the restore point just before the most recent incident, searching the history in the snapshot `file`
-        and everything after it. If there was no incident, the restore point is the snapshot itself.
+        """Search the revision history in the snapshot `file` and all later changes, and return the restore point just
+        before the most recent incident. If there was no incident, return the snapshot itself.
         """
         stored = Losses(file.objects, scope, is_extra=file.is_extra)
         found = list(accidents(self._losses(file, stored, scope, present)))

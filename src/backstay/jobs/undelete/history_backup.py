@@ -65,10 +65,10 @@ def ends_with_extra_backup(source: str, sources: Sources) -> bool:
 
 
 def _obstacle(repository: Repository, newest: Manifest, settings: BackupSettings, is_same: IsSameEtcd) -> str:
-    """Return the reason why the extra backup must not be stored, or "" if it may be stored.
+    """Return the reason why the extra (unscheduled) backup must not be stored, or "" if it may be.
 
     The user did not request this backup, but it will become the `latest` one. It must therefore come from the same etcd
-    as the previous backup and be just as complete.
+    as the previous backup, and include control-plane files if that backup did.
     """
     if newest.of_kind(ObjectClass.COMPANIONS) and not settings.companions:
         return (
@@ -81,6 +81,6 @@ def _obstacle(repository: Repository, newest: Manifest, settings: BackupSettings
     except errors.KeyUnavailable:
         if settings.configured is None:
             raise
-        # Another host took the last backup, so this host cannot decrypt it to check which cluster it came from. Trust
-        # backstay.toml, which assigns this etcd to the repository.
+        # This host cannot decrypt the last backup, because another host took it, and so cannot check which cluster it
+        # came from. Rely on backstay.toml, which specifies that this etcd is backed up to this repository.
         return ""

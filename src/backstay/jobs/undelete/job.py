@@ -96,8 +96,8 @@ class RestoreJob:
         self.state = self._open(self.choice)
         self._reminder = opened.enter_context(ExitStack())
         self.whole: Planned | None = None
-        """An alternative plan that restores everything lost in the incident. It is set only in interactive mode, and
-        only if the plan for the user's selection leaves something to restore.
+        """An alternative plan that restores everything lost in the incident. It is offered only in interactive mode,
+        and only if some of the objects that the user selected still need to be restored.
         """
         self.undo_command = ""
         """The command that undoes this restore by bringing back the objects that it replaced or deleted."""
@@ -152,10 +152,10 @@ class RestoreJob:
         return plan
 
     def choose(self, plan: Plan, *, takes_all: bool) -> Plan:
-        """Return the plan that the user chose when offered to restore the whole incident.
+        """Return the plan to carry out, given the user's response to the offer to restore the whole incident.
 
-        If `takes_all` is true, this is the plan for the whole incident. Otherwise it is `plan`, in which the conflicts
-        that the larger plan would have overwritten are marked as declined.
+        If the user accepted (`takes_all`), return the plan for the whole incident. Otherwise, return `plan` and record
+        that the user declined to overwrite the conflicting objects that were part of the offer.
         """
         if self.whole is not None and takes_all:
             self._selection, self._restore, plan = self.whole
@@ -197,8 +197,10 @@ class RestoreJob:
                 self._widen(plan)
 
     def finish(self, plan: Plan) -> list[errors.BackstayError]:
-        """Back up the original cluster if the restore wrote to it, and check the result of the restore. Return the
-        remaining differences that are probably intentional. Errors from `ResultCheck.require_success` are propagated.
+        """Check the result of the restore, and return the remaining differences that are probably intentional. Errors
+        from `ResultCheck.require_success` are propagated.
+
+        If the restore wrote to the original cluster, the cluster is first backed up if necessary.
         """
         if self._has_written and not self._request.into_other_cluster:
             self._finder.save_result(self._living.present)
@@ -241,8 +243,8 @@ class RestoreJob:
         return OpenState(objects=objects, later=later, name=name, choice=choice)
 
     def _widen(self, plan: Plan) -> SelectionRestore | None:
-        """Record in `plan` the other objects that the incident deleted. If the selected objects refer to any of them,
-        extend the plan's suggested commands to restore those too.
+        """Record in `plan` the objects that the incident deleted but the user did not select. If a selected object
+        refers to any of them, the plan also suggests a command that restores them.
         """
         plan.outside = []
         plan.unrelated = []

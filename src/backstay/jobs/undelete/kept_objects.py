@@ -30,8 +30,8 @@ from backstay.sources.repository.open import open_state
 from backstay.telemetry import Reporter
 
 Versions = Callable[[Objects, Callable[[KeyValue], bool]], Iterator[KubernetesObject]]
-"""A function that yields the matching object versions from one restore point and its history, decoding only the items
-that pass the given filter.
+"""A function that yields the matching object versions from a restore point and its revision history. Its second
+argument is a filter that selects the key-value pairs to decode.
 
 It raises `ResourceUnknown` if the resource type does not exist at that restore point.
 """

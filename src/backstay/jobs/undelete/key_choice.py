@@ -1,10 +1,10 @@
 """Selects the values that `restore-keys` writes when the user has not specified a restore point.
 
-For a single missing key, its last saved value is used. For a prefix, the values are taken from just before the incident
-that deleted the missing keys.
+A single missing key gets its last saved value. The keys under a prefix get the values that they had just before the
+incident that deleted them.
 
-A deletion can still be selected after its keys have been restored. Otherwise, running the command a second time would
-move on to an older deletion.
+An incident is still considered after its keys have been restored, so that running the command twice does not go on to
+undo an older deletion.
 """
 
 import heapq
@@ -66,8 +66,8 @@ class ChosenValues(NamedTuple):
 
 
 def has_choice(source: str, sources: Sources) -> bool:
-    """Check whether a restore point still has to be selected, given `source` and `--at`. A snapshot file or data
-    directory is a single restore point.
+    """Check whether a restore point still has to be chosen. No choice is needed if the user has already specified one,
+    or if `source` is a snapshot file or data directory, which has only one restore point.
     """
     if sources.at:
         return False
@@ -181,9 +181,8 @@ class KeyChoice:
         )
 
     def _ask(self, search: KeySearch, groups: Sequence[Sequence[KeyDeletion]]) -> Candidate | None:
-        """Select the restore point to use for key prefixes and for keys that will be overwritten. The user is prompted
-        if the choice is unclear. Return None if no restore point is needed because the last saved values are
-        sufficient.
+        """Select the restore point for key prefixes and for keys that will be overwritten, prompting the user if the
+        choice is unclear. Return None if the last saved value of each key can be used instead.
         """
         open_groups = [group for group in groups if any(one.item.key not in search.present for one in group)]
         candidates = [self._before(search, group) for group in open_groups]
@@ -232,8 +231,8 @@ class KeyChoice:
         return Candidate(search.found_in[first.item.key], first.until, text)
 
     def _earlier_states(self, search: KeySearch) -> Iterator[Candidate]:
-        """Yield a restore point for each earlier value that the search found for the keys that are to be overwritten.
-        The description of a restore point does not include the value, because the value may be secret.
+        """For each key to be overwritten, yield one candidate restore point per earlier value. The descriptions omit
+        the values, which may be secret.
         """
         for key in sorted(search.earlier_values):
             for (item, until), stretch, history in search.earlier_values[key].values():
@@ -274,7 +273,7 @@ class KeyChoice:
 
     def _report_limits(self, search: KeySearch, used: Sequence[KeyDeletion], *, has_deletion: bool) -> None:
         """Tell the user which parts of the history were not searched. Raises `SourceUnclear` if the values to restore
-        may be out of date, which `_check_omissions` decides.
+        may be out of date (see `_check_omissions`).
         """
         caller = self._caller
         now = caller.clock.now()
@@ -326,7 +325,7 @@ class KeyChoice:
 
 
 def _has_restored_keys(search: KeySearch, groups: Sequence[Sequence[KeyDeletion]]) -> bool:
-    """Check whether any of the deleted keys in `groups` has been recreated with the value that it had before the
-    deletion. The caller must pass only keys that exist again.
+    """Check whether any of the deleted keys in `groups` is back with its old value. All of these keys must currently
+    exist in etcd.
     """
     return any(search.present[one.item.key].value == one.item.value for group in groups for one in group)

@@ -54,8 +54,8 @@ class KeySearch:
         self.wanted, self._live, self._leases = wanted, live, leases
         self.deletions: dict[bytes, KeyDeletion] = {}
         self.found_in: dict[bytes, Stretch] = {}
-        """For each key in `deletions`, the part of the revision history in which the deletion was found. History from a
-        backup is preferred over history from the running etcd, which may be compacted later.
+        """The history segment in which each key's deletion was found. If a backup and the running etcd both contain the
+        deletion, the backup is used, because etcd may compact its history.
         """
         self.earlier_values: dict[bytes, dict[bytes, EarlierValue]] = defaultdict(dict)
         self.newest_saved: dict[bytes, KeyValue] | None = None

@@ -35,7 +35,7 @@ class Stretch:
     until: datetime
     observations: Sequence[Observation] = ()
     history: int = 0
-    """The number of times that etcd was restored between this part of its history and the newest restore point in the backups."""
+    """The number of times that etcd was restored between this segment and the newest restore point in the backups."""
     has_history: bool = True
     """False if only the segment's latest revision can be selected with `--at`."""
     is_live: bool = False

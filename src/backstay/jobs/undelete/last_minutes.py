@@ -87,11 +87,11 @@ class LastMinutes:
         return snapshot
 
     def save_result(self, present: Present) -> None:
-        """Back up the cluster after objects have been restored, so that a later recovery from the newest backup does
-        not lose those objects again.
+        """Save the result of a restore, so that a later recovery from the newest backup does not lose the restored
+        objects again.
 
-        If the cluster has a change archive, the archive is brought up to date instead. Without one, a backup is taken
-        only if the newest backup is an extra (unscheduled) backup.
+        If the cluster has a change archive, the archive is brought up to date. Otherwise, a backup is taken, but only
+        if the newest backup is an extra (unscheduled) one.
         """
         if self._archived is not None:
             self.catch_up(present)
@@ -164,9 +164,9 @@ class LastMinutes:
 
 
 def why_no_archive_works(reports: Mapping[str, ArchiveReport]) -> str:
-    """Return the reason why no repository is archiving etcd's changes.
+    """If change archiving is paused or failing for every repository, return the reason.
 
-    Return "" if at least one repository is receiving changes from any host, or if there are no reports.
+    Return "" if any host is archiving to at least one repository, or if there are no reports.
     """
     reasons = [report.paused or report.problem for report in reports.values()]
     return reasons[0] if reasons and all(reasons) else ""

@@ -56,8 +56,8 @@ class KeptVersion(NamedTuple):
     object: KubernetesObject | None
     deleted: Moments = Moments("", "")
     after_backup: tuple[str, int] | None = None
-    """Where to read this version if it was written after a backup: the ID of that backup, and a revision that contains
-    the version.
+    """The location of a version that was written after a backup: the ID of that backup, and a revision at which the
+    version can be read.
     """
     copy: str = ""
     """The repository that contains this version, or "" if it is the repository with the newest data."""
@@ -283,8 +283,8 @@ class _HistoryReader:
     def _versions_in(self, objects: Objects, time: datetime, known: Collection[int] = ()) -> list[KeptVersion]:
         """Return the object's versions that are stored in `objects`, skipping the revisions in `known`.
 
-        If no version is stored, etcd may have compacted the record of the object's deletion. A synthetic deletion at
-        the latest revision is returned in its place.
+        If there are none, the object may have been deleted and the record of its deletion compacted. The result is then
+        a placeholder deletion at the latest revision.
         """
         stored = [past for key in self._keys for past in objects.versions(key)]
         unknown = Moments("", _stamp(time))
@@ -345,8 +345,8 @@ class _HistoryReader:
         self._reached[history] = max(reached, last)
 
     def _history_of(self, point: Manifest) -> object:
-        """Return an identifier for the etcd revision history that a backup belongs to. If `repair` stored the backup to
-        replace a lost one, it is treated as part of the lost backup's chain of backups (lineage).
+        """Return an identifier for the etcd revision history that a backup belongs to. A backup that `repair` stored to
+        replace a lost one belongs to the same chain of backups as the lost one.
         """
         return point.original[0], self._timeline.histories[point.id][1]
 
@@ -361,10 +361,10 @@ class _HistoryReader:
 
 
 def _in_order(histories: Sequence[Sequence[KeptVersion]]) -> list[KeptVersion]:
-    """Combine an object's versions from all etcd revision histories into one list.
+    """Combine an object's versions from before and after each restore of etcd into one list.
 
-    After etcd is restored, its new history starts with versions that are already in the list. These repeats are
-    dropped, except for the last one, which is the version that the restore brought back.
+    The history of a restored etcd starts with versions that are already in the list. Only the last of these duplicates
+    is kept, because it is the version that the restore brought back.
     """
     ordered: list[KeptVersion] = []
     for versions in histories:

@@ -22,7 +22,9 @@ from backstay.resolve.recent_history import HistoryPart, RecentHistory
 from backstay.text.values import Revision
 
 Comparison = Callable[[Losses], Iterator[Loss]]
-"""A function that finds the objects deleted or changed between a source's last revision and a later point in time."""
+"""A function that compares a source's last revision with a later state of the cluster, and yields the objects that were
+deleted or changed in between.
+"""
 StateName = Callable[[Loss], str]
 """A function that returns the `--at` value for the restore point just before a loss."""
 _MOST_PASSED_OVER = 3
@@ -45,11 +47,11 @@ class RecentLosses:
     def after(self, backup: Losses, scope: Scope, compare: Comparison, until: int | None = None) -> Iterator[Loss]:
         """Yield the objects that have been deleted or changed since `backup`, newest first.
 
-        `compare` finds these objects by comparing an older state of the cluster with a newer one. `until` is the
-        revision of the newer state, if known.
+        `compare` finds the differences between a source and a later state of the cluster. `until` is the revision of
+        that later state, if known.
 
-        If the history of the running etcd is inconsistent with the backup, etcd is assumed to have been restored, and
-        only etcd's own history is used.
+        If the running etcd's history contradicts the backup, etcd has presumably been restored. The backup is then
+        ignored, and only etcd's history is searched.
         """
         if until is None and (live := self._contradicting(backup, scope)) is not None:
             own = Losses(live.objects, scope, is_recent=True)
@@ -76,8 +78,8 @@ class RecentLosses:
         return (loss for loss in found if loss.change is Change.CREATED or not self._was_replaced(loss.object))
 
     def is_abandoned(self, backup: Losses) -> bool:
-        """Check whether the search (see `after`) has discarded `backup` because the running etcd's history contradicts
-        it. In that case, only etcd's own history is used, and older backups must not be searched.
+        """Check whether the search has discarded `backup` because the running etcd's history contradicts it. If so,
+        only etcd's history is used, and older backups must not be searched either.
         """
         return backup in self._abandoned
 
@@ -88,9 +90,10 @@ class RecentLosses:
         return losses in self._own
 
     def _contradicting(self, backup: Losses, scope: Scope) -> HistoryPart | None:
-        """Return the running etcd's revision history if it contradicts `backup` and still contains the start of the
-        most recent incident, or None. It contradicts the backup if it shows that an object in `scope` was deleted or
-        edited at a revision for which the backup has different data.
+        """Return the running etcd's revision history if it should be searched instead of `backup`, or None.
+
+        This requires a contradiction: etcd shows that an object in `scope` was deleted or edited, but the backup has
+        different data for that revision. etcd's history must also reach back to the start of the most recent incident.
         """
         live, saved = self._history.live, backup.objects
         if live is None or live.first > saved.revision or not is_same_etcd(saved, live.objects):
@@ -120,14 +123,14 @@ class RecentLosses:
         return True
 
     def continues(self, backup: Losses) -> bool:
-        """Check whether etcd's history continues from `backup` without a gap. A backup that the search has discarded
-        (see `is_abandoned`) is also treated as having no gap.
+        """Check whether etcd's history continues from `backup` without a gap. The result is also true if the search
+        discarded the backup because etcd's history contradicts it.
         """
         return backup in self._continued
 
     def source_of(self, loss: Loss) -> str:
-        """Return the source from which to read the data as it was just before `loss`. This is `live` for the running
-        etcd, or a snapshot saved by backstay 0.7.0. Return "" if the loss was found in a backup.
+        """Return the source that contains the data from just before `loss`: `live` for the running etcd, or a snapshot
+        that backstay 0.7.0 saved. Return "" if the data is in a backup.
         """
         if self.is_own(loss.losses):
             return self._parts[loss.losses].source
@@ -185,8 +188,8 @@ class RecentLosses:
 
 
 def _is_saved(loss: Loss, saved: Objects) -> bool:
-    """Check whether the saved data already covers `loss`. It does if it has the same versions of the object as etcd,
-    both immediately before and immediately after the loss.
+    """Check whether a backup (`saved`) agrees with etcd about `loss`. Both must have the same version of the object
+    immediately before the loss and, if the backup extends that far, immediately after it.
     """
     if loss.revision < saved.source.compact_revision:
         return False

@@ -12,10 +12,10 @@ from backstay.text.values import Revision
 
 
 class Relevance:
-    """Tracks whether a search through the revision history has found a relevant loss of an object.
+    """Tracks whether a search of the revision history has found a relevant deletion or edit.
 
-    `sought` returns the keys that the search is looking for. While there are none, every loss in the search scope is
-    relevant. Once there are some, only losses of those keys are relevant.
+    `sought` is a function that returns the keys that the search is looking for. Only changes to those keys are
+    relevant. If it returns no keys, every deletion or edit in the search scope is relevant.
     """
 
     def __init__(self, sought: Callable[[], Collection[bytes]]) -> None:
@@ -24,10 +24,10 @@ class Relevance:
         """The keys that the search was looking for when it last found a relevant deletion or change."""
 
     def noting(self, found: Iterable[Loss | Horizon]) -> Iterator[Loss | Horizon]:
-        """Yield every item of `found`, and note when one of them is a relevant deletion or edit.
+        """Pass through the items of `found`, and record when one of them is a relevant deletion or edit.
 
-        An item is checked only after it has been yielded, because the caller may change which keys it is searching for
-        in the meantime.
+        Each item is checked after it has been yielded, because the caller may respond to it by changing the keys that
+        it is looking for.
         """
         for loss in found:
             yield loss
@@ -35,10 +35,10 @@ class Relevance:
                 self._met = self._sought()
 
     def unless_irrelevant(self, found: Iterator[Loss], losses: Losses, first: Revision) -> Iterator[Loss]:
-        """Yield the losses in `found`, but stop early if no relevant loss has been seen and none of the remaining
-        losses is relevant.
+        """Yield the deletions and edits in `found`. As long as no relevant one has been seen, stop early if the rest
+        are all irrelevant.
 
-        `found` iterates over the entries of `losses` since revision `first`.
+        `found` must iterate over the entries of `losses` since revision `first`.
         """
         last = losses.objects.revision
         while self._has_met or self._has_relevant(losses, first, last):

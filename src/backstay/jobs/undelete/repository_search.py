@@ -1,22 +1,22 @@
-"""Searches a repository for the last restore point at which the selected objects were intact, to determine what was
-just deleted or changed.
+"""Finds the last restore point in a repository at which the selected objects were intact, to determine what was just
+deleted or changed.
 
 The search goes back in time from the running cluster through etcd's history, the change archive and the backups. It
 groups deletions and edits into incidents (`kube.history.accidents`).
 
-A deletion is considered even if the object has since been recreated, so that rerunning a restore selects the same
-restore point instead of an older incident.
+A deletion still counts after the object has been recreated. Rerunning a restore therefore selects the same restore
+point instead of moving on to an older incident.
 
-Users often delete an incorrectly recreated object so that it can be restored, which makes their own deletion the latest
-incident. The search therefore continues and offers each earlier incident that deleted a different version of the same
+If an object was recreated with the wrong content, users often delete it so that it can be restored. Their own deletion
+is then the latest incident, so the search also offers each earlier incident that deleted a different version of the
 object.
 
-A scheduled or manual backup is assumed to contain data that users have accepted. An extra backup was triggered by an
-incident, so it is only used for its history.
+The data in a scheduled or manual backup is assumed to be good. An extra backup was taken because of an incident, so
+only its revision history is used.
 
-The search stops at the first backup that cannot be decrypted (`repository.lineage.locked_backups`). There is one
-exception for extra backups, which another host may have taken for an unrelated namespace. The search skips such a
-backup if it can still find the exact restore point before a deletion that the user has specified.
+The search normally stops at the first backup that cannot be decrypted (`repository.lineage.locked_backups`). It may
+skip an extra backup, however, because another host may have taken that backup for an unrelated namespace. It does so
+only if it can still find the exact restore point before the deletion of an object that the user specified.
 """
 
 import difflib
@@ -92,14 +92,14 @@ class StateSearch:
         """
 
     def newest(self) -> WholeState:
-        """Return the repository's newest restore point. If the most recent backups are extra (unscheduled) backups,
-        return the restore point before them where possible.
+        """Return the repository's newest restore point. Where possible, the extra (unscheduled) backups at the end of
+        the timeline are ignored.
         """
         return self._unless_archive_is_locked(self._newest_readable())
 
     def choose(self, scope: Scope, present: Present) -> StateChoice:
-        """Select the restore point to restore from. It is the one before the last incident that affected the objects to
-        be overwritten. If there is no such incident, the last incident in `scope` is used.
+        """Select the restore point just before the last incident that affected the objects to be overwritten. If there
+        is no such incident, use the last incident that affected any object in `scope`.
         """
         self._sought = ()
         try:
@@ -175,8 +175,8 @@ class StateSearch:
     def _newest_regular(self) -> State:
         """The newest restore point, ignoring any extra (unscheduled) backups at the end of the timeline.
 
-        The search backwards stops early if the next older backup cannot be decrypted, or if there is a history break
-        between the two backups.
+        An extra backup is used after all if the backup before it cannot be decrypted, or if etcd's revision history is
+        not continuous between the two.
         """
         state = self._newest
         for older in reversed(self._timeline.points[:-1]):
@@ -194,8 +194,8 @@ class StateSearch:
         return takewhile(lambda loss: isinstance(loss, Horizon) or not self.backups_since(loss), losses)
 
     def _last_gap(self, newest: Losses) -> Gap | None:
-        """Return the period for which changes may be missing from the repository, or None if there is none. Only the
-        time since the newest regular restore point (see `_newest_regular`) is considered.
+        """Return the period for which the repository may be missing changes, or None. Gaps before the newest regular
+        restore point (`_newest_regular`) are ignored.
         """
         points = self._timeline.points
         start = self._newest_regular.point
@@ -331,10 +331,8 @@ class StateSearch:
         return choice
 
     def _backup_within(self, accident: Accident) -> WholeState | None:
-        """Return a backup that was taken during the incident and may be the restore point that the user wants, or None.
-
-        The backup must have been taken after the incident began, but before the incident affected any of the objects
-        that the user wants to overwrite.
+        """Return a backup that was taken during the incident but before any of the objects to be overwritten was
+        affected, or None. The user may want to restore from this backup.
         """
         begin, hit = accident.first, accident.first_overwritten
         point = self._ends[hit.losses].point
@@ -343,10 +341,10 @@ class StateSearch:
         return WholeState(at=point.id, time=None, backup_time=point.time, accident=str(Accident(hit)))
 
     def _earlier_changes(self, accident: Accident) -> EarlierChanges | None:
-        """Return the changes made just before an incident that may already have been part of it.
+        """Return the edits and creations just before an incident that may have been part of it, or None.
 
-        A restore point taken from the revision history may fall in the middle of a faulty change. A restore point that
-        is itself a backup is assumed to be good.
+        These matter because a restore point chosen from the revision history can fall in the middle of a faulty change.
+        If the restore point is itself a backup, it is assumed to be good.
         """
         losses, revision = accident.first.losses, accident.first.revision
         end = self._ends[losses]
@@ -462,8 +460,8 @@ class StateSearch:
             yield loss._replace(time=end.time or end.point.time) if loss.losses is stored else loss
 
     def _may_differ(self, older: State, end: State, gap: int) -> bool:
-        """Check whether the restore point `older` may contain objects that are missing from the revision history of the
-        later restore point `end`. That history starts `gap` revisions after `older`.
+        """Check whether the restore point `older` may contain objects that do not appear in the revision history of the
+        later restore point `end`. `gap` is the number of revisions between `older` and the start of that history.
         """
         if gap > 0 or not self._timeline.continues(older.point, end.point):
             return True
@@ -525,8 +523,9 @@ class StateSearch:
                 )
                 and (self._has_all_changes(older, newer) or not self._window_ends(older))
             )
-            # Skip an interval between backups only if neither it nor the following one has relevant changes. An
-            # incident may have begun just before a backup, with objects that are outside the search scope.
+            # Skip the interval between two backups only if neither it nor the next interval has relevant changes. An
+            # incident in the next interval may have begun just before the backup, with objects that the user did not
+            # select.
             if not (is_quiet and was_quiet):
                 yield from pairwise((State(newer), *self._window_ends(older), State(older)))
             was_quiet, oldest = is_quiet, older
@@ -545,8 +544,8 @@ class StateSearch:
         return [State.within(window, window.end) for window in newest_first if window.end > window.start]
 
     def _first_own(self, end: State, objects: Objects, older: State | None) -> Revision:
-        """Return the oldest revision to search in this restore point (`objects`). Earlier revisions are covered by the
-        search of the previous restore point, `older`.
+        """Return the oldest revision to search in the restore point `end`. Earlier revisions are searched as part of
+        the previous restore point, `older`.
         """
         if end.window is not None:
             return Revision(end.window.start)
@@ -605,10 +604,11 @@ def state_search(
 
 
 def _locked_extras(repository: Repository, timeline: Timeline) -> list[Manifest]:
-    """Return the extra (unscheduled) backups that cannot be decrypted and that the search may skip. A backup qualifies
-    only if it is in the final series of consecutive extra backups and follows a readable backup in that series.
+    """Return the extra (unscheduled) backups that the search may skip although they cannot be decrypted.
 
-    The list is empty if the repository has a change archive, because reading the archive requires every backup.
+    Only the unbroken run of extra backups at the end of the timeline is considered, starting from its first readable
+    backup. Nothing may be skipped if the repository has a change archive, because reading the archive requires every
+    backup.
     """
     extra = extra_backups(repository, timeline.points)
     last = list(takewhile(lambda point: point.id in extra, reversed(timeline.points)))

@@ -78,7 +78,7 @@ class RestoreRequest:
 
     @property
     def scope(self) -> Scope:
-        """The objects used to choose the restore point, which depends on the most recent incident that affected them."""
+        """The objects that determine the restore point. The search looks for the most recent incident that affected them."""
         if self.to_namespace is not None:
             return Scope(namespace=self.namespace)
         return Scope(

@@ -16,8 +16,10 @@ from backstay.telemetry import Reporter
 
 
 def record_restore(request: RestoreRequest, objects: int, result: str, time: datetime, reporter: Reporter) -> None:
-    """Record the restore in the audit log of the cluster whose backup was read. If that cluster is not configured, use
-    the only cluster configured on this host, except with `--into-other-cluster`.
+    """Record the restore in the audit log of the cluster whose backup was read.
+
+    If that cluster is not configured and this host has exactly one configured cluster, that one is used instead. This
+    fallback does not apply with `--into-other-cluster`.
     """
     access = request.kube.sources.access
     clusters: list[Cluster] = []

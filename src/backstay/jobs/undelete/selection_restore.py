@@ -28,9 +28,8 @@ _WAIT_FOR_FINALIZERS = "30s"
 class OpenState:
     """A restore point that has been opened for reading.
 
-    * `objects`: its Kubernetes objects.
-    * `later`: the objects of the later state that `--missing-in` selects.
-    * `name`: how suggested commands refer to the restore point.
+    `objects` contains its Kubernetes objects, and `name` identifies it in suggested commands. With `--missing-in`,
+    `later` contains the objects to compare it with.
     """
 
     objects: Objects
@@ -61,8 +60,8 @@ class SelectionRestore:
         replaceable = {key: objects.layout.identify(key) for key in replaced(request.replace, objects, namespace)[0]}
         self.named_for_replacement = self._references(single.union(replaceable))
         self.replaceable = [identity for identity in replaceable.values() if identity]
-        # For most kinds, `--replace` can be done by updating the object. Namespaces and CRDs are the exception: for
-        # them, the option applies to the finalizers of the objects that they contain.
+        # `--replace` also allows the object to be overwritten, because an update is often enough. This does not apply
+        # to namespaces and CRDs, for which the option concerns the finalizers of the objects inside them.
         single |= {key for key, identity in replaceable.items() if identity and identity.kind not in CONTAINERS}
         refuse_excluded(excluded, objects, named.resources, named.keys | single)
         types = () if named.keys or "all" in request.words else named.resources

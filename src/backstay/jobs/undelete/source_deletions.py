@@ -94,7 +94,9 @@ def _deletions_in_backups(
 
 
 def _backups_of_week(points: Sequence[Manifest], now: datetime) -> Iterator[Manifest]:
-    """Yield the last and first backup of each day, newest first, stopping after the first backup that is more than a week old."""
+    """Yield the last and the first backup of each day in the past week, newest first. The newest backup from before
+    that week is included too.
+    """
     days: dict[int, list[Manifest]] = {}
     for point in reversed(points):
         days.setdefault(point.time.toordinal(), []).append(point)

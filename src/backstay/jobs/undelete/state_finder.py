@@ -46,8 +46,8 @@ Choose = Callable[[StateSearch | FolderSearch], StateChoice]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ChosenState:
-    """The source to open and the options that select the restore point. `found` is None if the user specified the
-    restore point.
+    """The chosen restore point, as a source to open and the options for reading it. `found` is the search result, or
+    None if the user specified the restore point.
     """
 
     source: str
@@ -207,15 +207,15 @@ class StateFinder:
             if state.accident and _is_state_before(state, at):
                 typed = replace(typed, revoked=state.revoked)
                 break
-        # Compare revisions instead of `--at` values, because the value for a restore point changes once a later backup
-        # includes it.
+        # Compare revisions instead of `--at` values, because the same restore point gets a different `--at` value once
+        # a later backup includes it.
         if choice.accident is None or not names_revision(at) or not is_same_revision(choice.likely.at, at):
             return typed
         return replace(typed, whole_accident=choice.likely.whole_accident, reach=choice.accident.reach)
 
     def _revoked_in_source(self, scope: Scope) -> frozenset[Reference]:
-        """Return the objects that granted access and were deleted after the selected revision. This lookup is used when
-        the source is a snapshot file or the running etcd.
+        """Return the role bindings and other access-granting objects that were deleted just before the first incident
+        after the selected revision. Used when the source is a snapshot file or the running etcd.
         """
         at = self.kube.sources.at
         revision = self.kube.revision or (int(at) if at.isdecimal() else 0)
@@ -393,8 +393,8 @@ def _with_bindings_apart(lost: LostObjects) -> list[LostObjects]:
 
 
 def _is_state_before(state: WholeState, at: str) -> bool:
-    """Check whether the --at value `at` selects a restore point from before the incident. This is either `state` or the
-    restore point before the incident's first deletion.
+    """Check whether an `--at` value selects the restore point `state`, or the restore point before the first deletion
+    of the whole incident.
     """
     names = (state.at, state.whole_accident.at if state.whole_accident else "")
     return any(is_same_revision(name, at) for name in names if name)

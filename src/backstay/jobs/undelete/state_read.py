@@ -20,11 +20,11 @@ lazy from backstay.kube.objects import Objects
 
 
 class StateRead:
-    """A reference to the restore point that was read from `source`, which continues to identify the same restore point
-    later.
+    """A stable reference to the restore point that was read from `source`, so that later commands can read the same
+    data.
 
-    `objects` is its content and `at` is the `--at` value that was selected. `kube` contains the options as the user
-    entered them.
+    `objects` is the content of the restore point, and `at` is the `--at` value that was selected. `kube` contains the
+    options as the user entered them.
     """
 
     def __init__(self, caller: Caller, source: str, objects: Objects, kube: KubeSettings, at: str) -> None:

@@ -37,8 +37,8 @@ def undo_command(plan: Plan, file: Path, cluster_options: Command) -> Command:
 def earlier_undos(
     plan: Plan, named: Container[Reference], living: Living, directory: Path, cluster_options: Command
 ) -> Iterator[EarlierUndo]:
-    """Yield the commands that undo earlier restores. Only objects that the user specified with `--replace` or
-    `--overwrite`, and that an earlier restore has already replaced, are considered.
+    """Yield the commands that undo earlier restores of the objects that the user specified with `--replace` or
+    `--overwrite`. An object is included only if an earlier restore has already replaced it.
     """
     present = {obstacle.reference for obstacle in plan.obstacles}
     steps = [step for step in plan.steps if step.reference in named and step.reference not in present]
@@ -58,8 +58,8 @@ def earlier_undos(
 
 
 def _is_displaced(saved: JsonObject | None, step: Step) -> bool:
-    """Check whether a newer object of the same name has been deleted or overwritten. `saved` is a copy of that object,
-    which must have been created after the object in the backup.
+    """Check whether the object that an earlier restore saved (`saved`) has since been deleted or overwritten. It must
+    be a newer object with the same name as the object in the backup.
     """
     stored = step.stored
     created = text(saved, "metadata", "creationTimestamp")

@@ -23,9 +23,9 @@ from backstay.kube.values import Identity, KubernetesObject
 def may_widen(request: RestoreRequest) -> bool:
     """Check whether a restore request may be extended to related objects.
 
-    It may not with `--prune` or `--patch`, which would then affect objects that the user has not seen. Nor may it with
-    `--into-other-cluster`, `--to-namespace` or `--missing-in`, because these options are not used to recover from an
-    incident.
+    Requests with `--prune` or `--patch` are not extended, because those options would then affect objects that the user
+    has not seen. Requests with `--into-other-cluster`, `--to-namespace` or `--missing-in` are not extended either,
+    because they are not used to recover from an incident.
     """
     is_elsewhere = request.into_other_cluster or request.to_namespace is not None or request.missing_in is not None
     return not (is_elsewhere or request.prune or request.patch_files)
@@ -34,10 +34,10 @@ def may_widen(request: RestoreRequest) -> bool:
 def widened(
     request: RestoreRequest, plan: Plan, outside: Sequence[KubernetesObject], replaceable: Sequence[Identity]
 ) -> RestoreRequest:
-    """Extend a restore request to include the objects in `outside`, and return the new request.
+    """Return a new restore request that also includes the objects in `outside`.
 
-    The new request is not limited to a namespace with `-n`. To keep `--overwrite` and `--replace` from affecting more
-    objects, it lists exactly the objects that these options applied to in `plan`.
+    The new request has no `-n` option. Its `--overwrite` and `--replace` options list exactly the objects that they
+    applied to in `plan`, so that they do not affect any others.
     """
     unfinished = _open_steps(plan)
     # Do not list objects that a controller should recreate, because the restore writes every object that is specified
@@ -79,9 +79,9 @@ def covers(whole: Plan, named: Plan) -> bool:
     """Check whether the plan for the whole incident (`whole`) can replace the plan for the objects that the user
     specified (`named`).
 
-    It can if it restores the same version of every object that is still pending in the user's plan. This is not
-    guaranteed, because it may use an earlier restore point that does not contain the latest versions. Objects that a
-    controller would recreate are ignored.
+    The larger plan may use an earlier restore point, which may have older versions of those objects. It is a valid
+    replacement only if it restores the same version of each object that the user's plan has not restored yet. Objects
+    that a controller would recreate are ignored.
     """
     planned = {step.reference: step for step in whole.steps}
     for step in _open_steps(named):

@@ -57,8 +57,8 @@ def changes(
 def differing(before: Objects, after: Objects, selection: Selection) -> Iterator[Pair]:
     """Return the keys whose values or revisions differ, with both values, sorted by key.
 
-    The caller must ignore keys that `selection.seek` skips, because they may be omitted from only one of the two
-    sources.
+    A key that `selection.seek` skips may be read from one source but not the other, and would then look like a
+    difference. The caller must ignore such keys.
     """
     at, at_after = before.settings.at, after.settings.at
     if isinstance(before.source, StoredSource) and isinstance(after.source, StoredSource):

@@ -118,8 +118,10 @@ class _Comparison:
             self._note((*path, "\0order"), [",".join(name) for name in mine], [",".join(name) for name in other])
 
     def _by_position(self, path: tuple[str, ...], before: list[Any], after: list[Any]) -> None:
-        """Compare two lists whose elements have no merge key. Equal elements match at any position. The rest are
-        compared in order if both lists have the same length, and are otherwise reported as removed or added.
+        """Compare two lists whose elements have no merge key.
+
+        Equal elements are matched first, regardless of position. If the lists have the same length, the remaining
+        elements are compared pairwise in order. Otherwise, they are reported as removed or added.
         """
         left, right = _unmatched(before, after)
         if not left and not right:

@@ -40,10 +40,10 @@ class NativeReader:
         return self._decoder.read(data, start, end, self._learn(plan) if number is None else number)
 
     def remember(self, head: bytes, api_version: str, kind: str, plan: MessagePlan) -> None:
-        """Register a type so that `value` can decode stored values that begin with `head`, which consists of the magic
-        bytes and the type metadata.
+        """Register a type for decoding with the `value` method. `head` is the prefix of the type's stored values: the
+        magic bytes and the type metadata.
 
-        Types that need post-processing or have their own `kind` or `apiVersion` field are not registered.
+        Types that need post-processing, or that have their own `kind` or `apiVersion` field, are not registered.
         """
         if plan.finish is None and not any(step.name in ("kind", "apiVersion") for step in plan.steps.values()):
             number = self._decoder.reserve()
@@ -65,8 +65,8 @@ class NativeReader:
         self._decoder.fill(number, steps, template, structs, plan.finish)
 
     def _how(self, step: FieldStep) -> tuple[int, Callable[[bytes, int, int], Any] | None]:
-        """Return the extension's argument for a field (a plan ID, bit width or conversion ID), and the Python
-        conversion function if one is needed.
+        """Return the parameter that the Rust extension needs to decode a field, and a Python conversion function if one
+        is needed. The parameter is a plan ID, a bit width or a conversion ID.
         """
         if isinstance(step.how, MessagePlan):
             return self._learn(step.how), None

@@ -44,8 +44,10 @@ class StepKind(IntEnum):
 
 
 class FieldStep(NamedTuple):
-    """The decoding step for one field. The `how` attribute is the step's parameter: depending on `kind`, it is the
-    decoding plan of a nested message, a conversion function, a bit width or, for a double, whether zero is kept.
+    """The decoding step for one field.
+
+    `how` is a parameter whose meaning depends on `kind`. It can be the decoding plan of a nested message, a conversion
+    function or a bit width. For a double, it specifies whether a zero value is kept.
     """
 
     kind: StepKind

@@ -21,11 +21,10 @@ class EncryptedValue(NamedTuple):
 
 
 def encrypted_values(cluster: Source, prefix: str, configurations: Sequence[Decryption]) -> Iterator[EncryptedValue]:
-    """Yield the encrypted values under the API server's `prefix`. For each resource type that is read, also yield one
-    unencrypted value as a sample, if there is one.
+    """Yield the encrypted values under the API server's `prefix`, and up to one unencrypted sample per resource type.
 
-    Secrets are always read. To limit the load on etcd, any other resource type is read only if one of the
-    `configurations` covers it, or if its oldest or newest value is encrypted.
+    To limit the load on etcd, only these resource types are read: Secrets, the types that any of the `configurations`
+    covers, and the types whose oldest or newest value is encrypted.
     """
     layout = Layout([prefix])
     entries = defaultdict[str, list[Entry]](list)

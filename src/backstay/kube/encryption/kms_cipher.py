@@ -30,7 +30,7 @@ class KmsCipher:
         self.label = provider.prefix
         self._provider = provider
         self._seeds: dict[bytes, bytes] = {}
-        """The unwrapped seeds. Each is keyed by its tail, the bytes at the end of an encrypted value that contain the
+        """A cache of unwrapped seeds. The cache key is the trailing part of an encrypted value, which contains the
         wrapped seed.
         """
         self._ciphers: dict[bytes, ValueCipher] = {}
@@ -89,8 +89,8 @@ class KmsCipher:
         return cipher
 
     def _new_writer(self) -> ValueCipher:
-        """Create a cipher with a random HKDF info value. An existing seed is reused if it was wrapped with the plugin's
-        current key; otherwise, a new seed is generated.
+        """Create the cipher for new writes, with a key derived from a seed and a random HKDF `info` value. A seed that
+        was wrapped with the plugin's current key is reused; if there is none, a new seed is generated.
         """
         tails = (
             stored_seed

@@ -26,8 +26,8 @@ def with_missing_keys(text: str, others: Iterable[str], find_unreadable: FindUnr
         return sum(len(group.etcd_keys) for group in find_unreadable(configuration))
 
     remaining = iter(others)
-    # Search the current configuration (`text`) first. It may list the key under another resource, and the `identity`
-    # provider does not need a key at all.
+    # Look in the current configuration first. It may already list the missing key under another resource, or only the
+    # `identity` provider may be missing, which does not need a key.
     other: str | None = text
     while other is not None:
         keys = read_configuration(other, "")
@@ -36,8 +36,8 @@ def with_missing_keys(text: str, others: Iterable[str], find_unreadable: FindUnr
             if group not in find_unreadable(text):
                 continue
             for key in _keys_for(group, keys):
-                # Prefer adding the key at the end, where it is used only for decryption. That does not work for an
-                # aescbc key if an earlier key has the same name, so also try adding it at the start.
+                # Prefer adding the key at the end of the list, where it is used only for decryption. An aescbc key does
+                # not work reliably behind another key with the same name, so also try the start of the list.
                 last = with_key(text, group.resource, key, is_first=False)
                 first = with_key(text, group.resource, key, is_first=True)
                 text = min(text, last, first, key=count) if count(last) else last

@@ -36,7 +36,9 @@ class ReadResult(Enum):
 
     READABLE = "it is readable"
     UNKNOWN = "the key is held by another component"
-    """The key is held by a KMS plugin listed in the configuration, by `backstay serve`, or by an OpenShift API server."""
+    """The result is unknown, because the encryption key is held by another component: a KMS plugin listed in the
+    configuration, `backstay serve` or an OpenShift API server.
+    """
     KEY_MISSING = "the configuration does not contain that key"
     KEY_WRONG = "the configuration contains a different key with the same name"
     IDENTITY_MISSING = "the configuration does not include the `identity` provider"
@@ -73,7 +75,9 @@ class ValueGroup:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Readability:
-    """The results for all encrypted values in a database, and for the unencrypted values that the configuration rejects."""
+    """A summary of which values in a database an API server could read. It covers all encrypted values, and any
+    unencrypted values that the configuration rejects.
+    """
 
     readable: Mapping[str, int]
     """The number of values that were decrypted, by resource."""
@@ -97,11 +101,11 @@ def check_source(
     below: bytes = b"",
     store_labels: Collection[str] = (),
 ) -> Readability:
-    """Check which values in `source` an API server could read with this encryption configuration, or with none. Read
-    errors are propagated.
+    """Check which values in `source` an API server could read with the given encryption configuration, which may be
+    None. Read errors are propagated.
 
-    `prefixes` are the possible values of `--etcd-prefix`. Only keys with the prefix `below` are read. `store_labels`
-    are the labels of values encrypted by `backstay serve`.
+    `prefixes` are the possible values of `--etcd-prefix`. Only etcd keys that start with `below` are read.
+    `store_labels` are the encryption prefixes (`k8s:enc:...`) of the values that `backstay serve` encrypted.
     """
     decryption, layout = decryption or Decryption({}), Layout(prefixes)
     keys = defaultdict[tuple[str, str, ReadResult], list[bytes]](list)
@@ -135,8 +139,11 @@ def check_source(
 
 
 def newest_values(source: Source, prefix: str) -> dict[str, KeyValue]:
-    """Return the most recently written value of each resource that is not in `SPECIAL`, which shows how the API servers
-    currently encrypt it. No other values are read.
+    """Return the most recently written value of each resource, which shows how the API servers currently encrypt that
+    resource.
+
+    No other values are read. The API server's internal resources (`SPECIAL`) are skipped, because they are never
+    encrypted.
     """
     layout = Layout([prefix])
     newest: dict[str, Entry] = {}

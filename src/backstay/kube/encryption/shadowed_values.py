@@ -28,9 +28,10 @@ def key_of(decryption: Decryption, resource: str, item: KeyValue) -> Key | None:
 
 
 def encrypted_again(decryption: Decryption, resource: str, item: KeyValue) -> bytes | None:
-    """Repair a value that cannot be decrypted because two aescbc keys have the same name. Return the same content
-    encrypted again with the same key, using a new IV with which the value is readable. Return None if the value does
-    not have this problem.
+    """Repair a value that cannot be decrypted because two aescbc keys have the same name.
+
+    Return the value re-encrypted with the same key and a new IV that makes it readable, or None if the value does not
+    have this problem.
     """
     if check_value(decryption, item.key, resource, item.value) is not ReadResult.KEY_WRONG:
         return None

@@ -55,9 +55,9 @@ def fit_to_peers(text: str, peers: Sequence[str]) -> Fitted:
 def fit_to_values(text: str, newest: Mapping[str, KeyValue]) -> Fitted:
     """Adjust the EncryptionConfiguration in `text` so that the other API servers can read what this one writes.
 
-    The only evidence available is the newest stored value of each resource (`newest`). The other servers must have the
-    keys that encrypted these values, but they may not have any other keys. A plaintext value is never a sufficient
-    reason to disable encryption.
+    Their configurations are unknown, so their keys are inferred from the newest stored value of each resource
+    (`newest`). Only the keys that encrypted these values are known to be available to them. Encryption is never
+    disabled just because a value is stored in plaintext.
     """
     used: dict[str, Key] = {}
     for resource, item in sorted(newest.items(), key=lambda pair: -pair[1].mod_revision):
@@ -73,8 +73,8 @@ def fit_to_values(text: str, newest: Mapping[str, KeyValue]) -> Fitted:
 
 
 def new_write_keys(old: str, new: str) -> list[Key]:
-    """Return the encryption keys that come into use for writes when the EncryptionConfiguration `old` is replaced by
-    `new`. For each resource whose write key changes, the result contains its key from `new`.
+    """Return the new write key of each resource whose write key changes when the EncryptionConfiguration `old` is
+    replaced by `new`.
     """
     changed = (name for name in _resources_of([new]) if _write_key(old, name) != _write_key(new, name))
     return list(dict.fromkeys(_write_key(new, name) for name in changed))

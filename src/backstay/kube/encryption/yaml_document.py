@@ -20,8 +20,8 @@ from backstay.text.odd_characters import odd_line
 
 _TAG = "tag:yaml.org,2002:"
 _LONGEST_PATH = 300
-"""The path length beyond which nested values use their parent's line number, because storing every path would take too
-much memory.
+"""The maximum length of a YAML path whose line number is stored, which limits memory use. Values with longer paths use
+their parent's line number.
 """
 
 

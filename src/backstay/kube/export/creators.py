@@ -1,9 +1,11 @@
 """Determines whether Kubernetes recreates a deleted object automatically, or whether a restore has to create it.
 
 The `exclusions` module answers a similar question for exports, but it assumes a new cluster in which all components are
-starting. A running cluster recreates less. The API server creates its roles only at startup, and a kubelet registers
-its Node only at startup. A Deployment does not recreate a ConfigMap even if it owns one. Apart from pods, an object is
-therefore treated as recreated by its owner only if its type and its owner's type are listed in this module.
+starting. A running cluster recreates fewer objects, because the API server creates its roles, and a kubelet registers
+its Node, only at startup.
+
+Having an owner is not enough either: a Deployment does not recreate a ConfigMap that it owns. This module therefore
+lists the owners and dependents for which recreation is assumed. Only pods do not need to be listed.
 """
 
 from enum import Enum, auto
@@ -30,7 +32,7 @@ class Creator(Enum):
     NOBODY = auto()
     """The object is not recreated automatically and must be restored."""
     STARTING_SERVER = auto()
-    """The API server or a kubelet recreates the object, but only at its next startup. It also keeps the contents up to date."""
+    """The API server or a kubelet keeps the object up to date, but recreates it only at its next startup."""
     HISTORY = auto()
     """The object is a rollout revision of a workload. If it is deleted, it is not recreated. While it exists, the
     workload keeps its contents up to date.
@@ -50,8 +52,8 @@ class Creator(Enum):
 
 
 def creator_of(identity: Identity, json: JsonObject, why: Left | None, context: ExportContext) -> Creator:
-    """Determine which component, if any, recreates the object after it is deleted. `why` is the reason that an export
-    would omit the object, as returned by `left_out`.
+    """Determine which component, if any, recreates the object after it is deleted. `why` is the reason, from
+    `left_out`, that `kube export` would omit the object.
     """
     if why in (Left.OVER, Left.ENDING, Left.OF_POD):
         return Creator.NOT_NEEDED
@@ -64,8 +66,8 @@ def creator_of(identity: Identity, json: JsonObject, why: Left | None, context: 
 
 
 def why_not_needed(identity: Identity, why: Left | None) -> str:
-    """Explain why an object does not need to be recreated (`Creator.NOT_NEEDED`). `why` is the reason for omitting the
-    object from an export, as returned by `left_out`.
+    """Return a message that explains why a deleted object does not need to be recreated. `why` is the reason, from
+    `left_out`, that `kube export` would omit the object.
     """
     if why is Left.OWNED and identity.resource == "jobs":
         return "this Job was created by a CronJob, which will create the next Job on schedule"

@@ -60,9 +60,10 @@ def written_fields(
 
 
 def status_for(stored: JsonObject, living: JsonObject) -> Any:
-    """Return the status of `stored`, adjusted for the recreated object `living`, whose `generation` restarts at 1.
+    """Return the backed-up status in the form in which it must be written to the recreated object `living`.
 
-    Each `observedGeneration` is renumbered so that it still indicates whether the status reflects the current spec.
+    A recreated object's `generation` restarts at 1. Each `observedGeneration` is therefore renumbered, so that it still
+    shows whether the status reflects the current spec.
     """
     before, now = mapping(stored, "metadata").get("generation"), mapping(living, "metadata").get("generation", 1)
 
@@ -80,10 +81,10 @@ def status_for(stored: JsonObject, living: JsonObject) -> Any:
 
 
 def _is_same_snapshot(before: JsonObject, after: JsonObject) -> bool:
-    """Check whether two versions of an object refer to the same volume snapshot.
+    """Check whether two versions of a VolumeSnapshot refer to the same snapshot data.
 
-    This is the case if the UID is unchanged, or if a restore rebound the snapshot through a second
-    VolumeSnapshotContent.
+    They do if the UID is unchanged, or if the later version is bound to the VolumeSnapshotContent that a restore
+    created for the same data.
     """
     is_rebound = content_name(after) == content_name(before) + RESTORED_SUFFIX
     return is_rebound or text(before, "metadata", "uid") == text(after, "metadata", "uid")

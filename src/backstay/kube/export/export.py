@@ -134,8 +134,8 @@ class Export:
         need to be checked.
         """
         is_part = bool(self._keys or self._wanted or self._excluded.names)
-        # Remember that this object was exported only if it could be reported as another object's missing dependency
-        # (see `_needed`).
+        # Record the object as exported, so that it is not reported as a missing dependency of another object. Objects
+        # that could never be reported are not recorded.
         if not identity.namespace or identity.kind in ("Role", "Service") or is_part:
             self._exported.add(Reference.to(identity))
         used = list(uses(identity, json)) if is_part else []
@@ -150,8 +150,8 @@ class Export:
     def _may_lack(self, need: Reference, *, is_only_used: bool) -> bool:
         """Check whether a dependency may be missing from the target cluster.
 
-        If no target cluster was given, a namespace or CRD counts as missing only if the user excluded it from the
-        export. In other cases, kubectl itself reports a missing namespace or CRD.
+        Without a target cluster, a namespace or CRD is reported only if the user excluded it from the export. If one is
+        missing for another reason, kubectl reports it when the manifests are applied.
         """
         if self._there is not None and self._there.has(*need):
             return False
@@ -188,10 +188,11 @@ class Export:
         return why
 
     def _has_old_data(self, identity: Identity, json: JsonObject | None) -> bool:
-        """Check whether an exported volume snapshot object would still refer to its original data.
+        """Check whether a VolumeSnapshot or related object would still refer to its original data after it has been
+        exported and applied.
 
-        Return False for a VolumeSnapshotContent that is not retained, and for a VolumeSnapshot whose content is not
-        exported with it.
+        A VolumeSnapshotContent must be retained for this, and a VolumeSnapshot must be exported together with its
+        content.
         """
         if identity.group_resource == CONTENTS:
             return is_retained(json) and bool(handle_of(json))

@@ -66,8 +66,8 @@ class Volume(NamedTuple):
 
 
 class NotListed(NamedTuple):
-    """A deleted object that is not reported as lost. `comes_back` is True if the object will be recreated, and False
-    otherwise, for example for a finished Job.
+    """A deleted object that is not reported as lost. It will either be recreated automatically (`comes_back`) or is no
+    longer needed, like a finished Job.
     """
 
     identity: Identity
@@ -230,8 +230,8 @@ def _drift(change: ObjectChange, context: ExportContext) -> tuple[FieldChange, .
 
 
 def _other_disk(change: ObjectChange, before: Objects, after: Objects) -> tuple[FieldChange, ...]:
-    """Return the differences between a PVC's disk in `before` and its disk in `after`. The disks are compared only if
-    the PVC refers to the same volume name in both.
+    """Detect a PVC whose PersistentVolume has the same name in `before` and `after` but is backed by a different disk.
+    Return the fields of the volume source that differ.
     """
     identity = change.identity
     if identity.group_resource != "persistentvolumeclaims" or change.before is None or change.after is None:

@@ -25,8 +25,8 @@ class ExportContext:
     lives_in_target: Callable[[str, str, str, str, str], bool] = _nothing
     """A function that checks whether the target contains the object with a given group, kind, namespace, name and UID."""
     has_volume: Callable[[str, str, str], bool] = _nothing
-    """A function that checks whether a PersistentVolume is in the target or the export and is available to a PVC. Its
-    arguments are the volume name and the PVC's namespace and name.
+    """A function that checks whether a PersistentVolume will be available to a PVC, either in the target cluster or as
+    part of the export. It takes the volume name and the PVC's namespace and name.
     """
     keeps_addresses: bool = False
     """Whether to keep cluster IPs and all node ports. Set this only if the target is the cluster from which the objects

@@ -206,7 +206,9 @@ def _claim_prefixes(identity: Identity, json: JsonObject) -> list[str]:
 
 
 def owners(identity: Identity, json: JsonObject) -> Iterator[tuple[JsonObject, tuple[Reference, ...]]]:
-    """Yield each owner reference with its possible targets: an object in the same namespace, or a cluster-scoped object."""
+    """Yield each owner reference with the objects that it may refer to. An owner reference has no namespace, so the
+    owner may be in the object's namespace or be cluster-scoped.
+    """
     for owner in mappings(json, "metadata", "ownerReferences"):
         group, kind, name = group_of(text(owner, "apiVersion")), text(owner, "kind"), text(owner, "name")
         yield owner, tuple(Reference(group, kind, scope, name) for scope in dict.fromkeys((identity.namespace, "")))

@@ -38,8 +38,8 @@ def remark(
 ) -> tuple[Remark, str] | None:
     """Return the warning for an exported object and the name of the affected object, or None if there is no warning.
 
-    `json` is the stored object and `made` is the exported object. For a PVC, `volume` is its PersistentVolume, whose
-    `claimRef` may still refer to a deleted PVC.
+    `json` is the object as stored, and `made` is the object as exported. For a PVC, `volume` is its PersistentVolume,
+    which may still be bound to a deleted PVC.
     """
     if any(map(has_unknown_effects, mappings(json, "webhooks"))):
         return Remark.EFFECTS, str(identity)

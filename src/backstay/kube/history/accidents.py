@@ -1,20 +1,22 @@
 """Group object deletions and edits ("losses") into incidents. An incident usually affects many objects in quick
 succession.
 
-Starting from its last loss, an incident is extended backwards while any of the following is true:
+To find the start of an incident, the search goes back in time from its last loss. It continues as long as there is a
+sign that the incident began earlier:
 
-* Another loss occurred shortly before, and the lost objects already existed at that time.
+* Another loss occurred shortly before, at a time when the lost objects already existed.
 * A finished Job, or a dependency of the lost objects, was deleted shortly before.
 * The namespace, CRD or owner of a lost object was already being deleted.
-* A deleted Helm release record was marked as uninstalling. Hooks can run for a long time after that status is set.
-* An object that the user specified is missing.
+* A deleted Helm release record was already marked as uninstalling. Hooks can run for a long time after that status is
+  set.
+* An object that the user specified is already missing.
 
-An incident is not extended past an edit to a deleted role, binding, ServiceAccount or Secret, because that edit may
-have revoked access.
+The search stops at an edit to a role, binding, ServiceAccount or Secret that the incident deleted. That edit may have
+revoked access, which a restore must not grant again.
 
 An incident includes only the last edit of each object. An incident caused by Helm starts with the creation of the
-release record and does not include the previous upgrade. Unrelated incidents can occur while a namespace is
-Terminating, and the most recent of these is tracked separately.
+release record, so the previous upgrade is not part of it. Unrelated incidents can occur while a namespace is
+Terminating; the most recent of them is tracked separately.
 """
 
 import heapq
@@ -38,7 +40,9 @@ from backstay.text.values import Revision
 
 
 class EarlierChanges(NamedTuple):
-    """The objects that users changed or added just before a restore point, and the `--at` value that precedes those changes."""
+    """The objects that users edited or created just before a restore point. `at` is the `--at` value that selects the
+    cluster as it was before those changes.
+    """
 
     objects: Mapping[Reference, Change]
     at: str
@@ -69,16 +73,16 @@ class Reach(NamedTuple):
 class Accident:
     """An incident: a group of related object deletions and edits.
 
-    `first` is the earliest change. `is_named` is true if the incident affected objects that the user specified, and
-    `has_overwritten` is true if it affected objects whose edits are treated as losses, such as the objects that the
-    user asked to overwrite.
+    `first` is its earliest change. `is_named` is true if the incident affected an object that the user specified.
+    `has_overwritten` is true if it affected an object for which the search looks for edits as well as deletions, such
+    as one given to `--overwrite`.
     """
 
     def __init__(self, last: Loss) -> None:
         self.first = self.last = last
         self.first_overwritten = last
-        """The incident's first deletion or edit of an object whose edits are treated as losses. If it affected no such
-        object, this is the incident's last deletion or edit.
+        """The incident's first change to an object for which the search looks for edits as well as deletions, such as
+        one given to `--overwrite`. Defaults to the incident's last change.
         """
         self.is_named = self.has_overwritten = False
         self.deletions: dict[bytes, Loss] = {}
@@ -86,22 +90,25 @@ class Accident:
         self.versions: dict[bytes, Loss] = {}
         """The earliest edit or deletion of each object, by etcd key."""
         self.other: Accident | None = None
-        """The most recent unrelated incident that was skipped while searching backwards for the start of this one.
+        """An unrelated incident that the search passed while looking for the start of this one.
 
-        Only one is kept, because that is enough for a warning and each stored incident keeps its source open.
+        Only the most recent is kept, because one is enough for a warning and each stored incident keeps its source
+        open.
         """
         self._is_other_whole = False
         self._releases: set[HelmRelease | None] = set()
         self._upgrading = release_of(last.object.json) if revision_of(last.object.json) else None
-        """The Helm release, if any, for which changes to Helm's own release records are treated as part of this incident."""
+        """The Helm release whose operation is part of this incident, if any. Updates to its release records belong to
+        the incident.
+        """
         self._keys: set[bytes] = set()
         self._edits: dict[bytes, Loss] = {}
         self._causes: set[Reference] = set()
         self._uninstalling: set[Reference] = set()
         self._needs: set[Reference] = set()
         self._access: list[tuple[int, bytes]] = []
-        """A heap of the deleted objects that granted access, with the most recently written object first. Each item is
-        the negated revision of the object's last write and the object's etcd key.
+        """The deleted objects that granted access, such as role bindings, as a heap of (negated mod revision, etcd
+        key). The most recently written object is first.
         """
         self._has_named, self._created = True, 0
         self._add(last)
@@ -166,8 +173,8 @@ class Accident:
         return any(not old.losses.differs(old.object, new.after) for old, new in pairs)
 
     def may_begin_with(self, change: Loss) -> bool:
-        """Check whether an earlier edit or creation may be part of this incident. It can be even if it played no part
-        in choosing the restore point.
+        """Check whether an earlier edit or creation may be part of this incident, even if it was not considered when
+        the restore point was chosen.
         """
         obj = change.object
         is_deleted_later = obj.key in self._keys and obj.key not in self._edits
@@ -183,14 +190,14 @@ class Accident:
         return is_near or not self._has_named or has_begun
 
     def reach_back(self, loss: Loss) -> bool:
-        """Extend the incident backwards in time by one deletion or change, `loss`, if that is part of the incident.
-        Return False once the search has gone past the start of the incident.
+        """Process the next older change (`loss`), and add it to the incident if it belongs to it. Return False once the
+        search has gone past the start of the incident.
         """
         self._note_access_edits(loss)
         is_near = self._is_near(loss)
         if not is_near or self._is_other_edit(loss):
-            # Beyond this point, the deletion of an owner is too old to have caused the incident. Namespaces and CRDs
-            # remain possible causes because they can be Terminating indefinitely.
+            # From here on, the deletion of an owner is too early to have caused the incident. The deletion of a
+            # namespace or CRD still could have, because these can be Terminating indefinitely.
             self._causes = {cause for cause in self._causes if cause.kind in CONTAINERS}
             if self._has_named and not self._causes and not self._uninstalling:
                 return False
@@ -211,9 +218,9 @@ class Accident:
     def _note_access_edits(self, loss: Loss) -> None:
         """Limit how far back the incident extends, so that a restore does not bring back old permissions.
 
-        A deleted object that granted access may have been edited before its deletion. If that edit came after `loss`,
-        restoring to a point before `loss` would grant the old access again. The edit is therefore treated like the
-        creation of the object, and the incident cannot start before it.
+        An object that granted access may have been edited, for example to remove a user, before the incident deleted
+        it. A restore point from before that edit would grant the old access again. If such an edit came after `loss`,
+        the incident is therefore not allowed to start before the edit.
         """
         while self._access and -self._access[0][0] > loss.revision and self._is_near(loss):
             _, key = heapq.heappop(self._access)
@@ -237,8 +244,8 @@ class Accident:
             self._is_other_whole = not self.other.reach_back(loss)
 
     def _is_other_edit(self, loss: Loss) -> bool:
-        """Check whether the change `loss` is separate from this incident's edits. This is the case if it is an earlier
-        edit of an object that the incident also edited, or the end of an earlier Helm upgrade.
+        """Check whether `loss` is an edit that must not be merged with this incident's edits. This applies to an
+        earlier edit of an object that the incident also edited, and to the end of an earlier Helm upgrade.
         """
         if loss.change is not Change.CHANGED:
             return False
@@ -247,7 +254,9 @@ class Accident:
         return loss.object.key in self._edits
 
     def _has_created(self, creation: Loss) -> bool:
-        """Check whether the creation of an object, just before the incident as known so far, also belongs to the incident."""
+        """Check whether an object that was created just before the incident's earliest known change was created as part
+        of the incident.
+        """
         obj = creation.object
         if revision_of(obj.json):
             record = self.state_before.read(obj.key) if release_of(obj.json) in self._releases else None
@@ -286,8 +295,8 @@ class Accident:
 
 
 class BeyondHorizon(Exception):
-    """Raised when the search for incidents reaches revision history that cannot be read. That history may contain the
-    next incident, or the start of an incident that has only been partly traced (`unfinished`).
+    """Raised when the search for incidents reaches revision history that cannot be read. That history may contain an
+    older incident. If the search was still looking for the start of an incident, `unfinished` is that incident.
     """
 
     def __init__(self, unfinished: Accident | None) -> None:
@@ -315,18 +324,18 @@ def accidents(found: Iterable[Loss | Horizon]) -> Iterator[Accident]:
             accident = Accident(loss)
     while accident is not None:
         yield accident
-        # Continue with any earlier incident that was skipped. This can happen while searching for the start of a
-        # deletion that the history does not include.
+        # If the history does not include the start of a deletion, the search for it may have gone past an earlier,
+        # unrelated incident. Yield that incident next.
         other = accident.other
         accident = other if other is not None and other.last.revision < accident.first.revision else None
 
 
 def deletions_around(accident: Accident, everywhere: Iterable[Loss]) -> list[Loss]:
-    """Return the deletions of all incidents that overlap the incident `accident`. `everywhere` lists the losses of the
-    whole cluster, newest first.
+    """Return the deletions anywhere in the cluster that belong to incidents overlapping `accident` in time.
+    `everywhere` lists all deletions and edits in the cluster, newest first.
 
-    Kubernetes can take arbitrarily long to delete the objects of a deleted namespace or CRD. Such objects are therefore
-    included only if the deletion of the namespace or CRD itself is included.
+    Kubernetes can take arbitrarily long to empty a deleted namespace or CRD, so the objects inside may be deleted much
+    later. They are included only if the deletion of the namespace or CRD itself is included.
     """
     first_pass, second_pass = tee((loss, _ending_containers(loss)) for loss in everywhere)
     direct = _overlapping(accident, (loss for loss, containers in first_pass if not containers))

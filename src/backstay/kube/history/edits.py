@@ -45,8 +45,8 @@ def changes_content(identity: Identity, before: JsonObject, after: JsonObject, c
 def may_be_restore(before: JsonObject | None, after: JsonObject | None) -> bool:
     """Check whether the change from `before` to `after` may have been made by `kube restore`.
 
-    When `kube restore` overwrites an object, it also restores the old `managedFields` timestamps. A restore can
-    therefore be ruled out only if there is a newer write by a field manager other than backstay.
+    A restore can leave no new timestamp, because it also restores the old `managedFields`. The result is therefore true
+    unless there is a newer write and none of the new writes was made by backstay.
     """
     old, new = map(last_write, (before, after))
     return new <= old or any(manager.startswith("backstay") for manager, _, _ in _writes(after) - _writes(before))

@@ -39,8 +39,8 @@ from backstay.text.values import Revision
 
 NEAR = timedelta(minutes=1)
 NEAR_WRITES = 100
-"""The maximum gap between two losses for them to count as one incident. `NEAR` applies if their times are known, and
-`NEAR_WRITES`, a number of revisions, applies otherwise.
+"""The maximum gap between two deletions or edits in the same incident. It is measured in time (`NEAR`) if both have
+timestamps, and otherwise in revisions (`NEAR_WRITES`).
 """
 _PARTS = (30_000, 200_000)
 """The number of revisions that the first and second passes over a long history look back."""
@@ -72,8 +72,8 @@ class Scope:
     an object that did not exist at the restore point.
     """
     with_edits: bool = False
-    """Whether the search also covers edits to any of the selected objects, as well as objects that were created just
-    before those edits.
+    """Whether to search for edits to all selected objects as well as for deletions. Objects that were created just
+    before those edits are then also found.
     """
     excluded: tuple[tuple[str, str], ...] = ()
     """The objects whose losses are ignored, as (type, name) pairs."""
@@ -99,14 +99,16 @@ class Loss(NamedTuple):
 
     @property
     def is_in_gap(self) -> bool:
-        """Whether the deletion or edit happened after the last revision in its source, so that its exact revision is unknown."""
+        """Whether the deletion or edit happened after the last revision that the source recorded. If so, its exact
+        revision is unknown.
+        """
         return self.revision == self.losses.objects.revision
 
     def follows(self, earlier: Loss) -> bool:
         """Check whether this deletion or edit happened so soon after `earlier` that both belong to the same incident."""
         if self.time is None or earlier.time is None:
-            # An extra backup can be taken in the middle of an incident. The change archive can also end there, because
-            # it lags by a few seconds. The rest of the incident is then in the next source.
+            # An incident can span two sources, because an extra (unscheduled) backup can be taken in the middle of it.
+            # The change archive lags by a few seconds, so it can also end in the middle of an incident.
             continues_archive = earlier.time is not None and (self.losses.is_recent or self.losses.is_extra)
             continues = (earlier.losses.is_extra or continues_archive) and not earlier.is_in_gap
             return (self.losses is earlier.losses or continues) and 0 <= self.revision - earlier.revision <= NEAR_WRITES
@@ -114,19 +116,17 @@ class Loss(NamedTuple):
 
 
 class Horizon(NamedTuple):
-    """The oldest point in the history that can be read. Any deletions or changes that the search could not see happened
-    before `revision`, and no later than `time`.
-    """
+    """The start of the readable history. The search cannot see deletions or edits from before this `revision` and `time`."""
 
     revision: Revision
     time: datetime
 
     def is_near(self, loss: Loss) -> bool:
-        """Check whether `loss` happened so soon after the start of the readable history that the incident may have
-        begun earlier, in the unreadable part.
+        """Check whether `loss` is so close to the start of the readable history that its incident may have begun in the
+        unreadable part.
 
-        Return False if `loss` has no timestamp, because losses from different sources are normally grouped only by
-        time.
+        Changes from different sources are normally related only by their timestamps, so the result is False if `loss`
+        has none.
         """
         return loss.time is not None and loss.time - self.time <= NEAR
 
@@ -159,9 +159,7 @@ class Losses:
             self._requests += self._single_overwritten
         namespaces = None if scope.namespace is None else [scope.namespace]
         self.seek = objects.seek(namespaces, self._may_concern)
-        """A seek function that lets a scan skip irrelevant keys. It never skips a key for which the `concerns` method
-        returns True.
-        """
+        """A function that lets a scan skip irrelevant etcd keys. Keys that `concerns` accepts are never skipped."""
         in_all_namespaces = objects.seek(None, _may_be_lost)
         self._seek_nearby = in_all_namespaces if namespaces is None else objects.seek(namespaces, _may_be_lost)
         self._seek_anywhere = None if scope.with_other_keys else in_all_namespaces
@@ -225,10 +223,10 @@ class Losses:
         return obj.json is not None and is_authored(obj.identity, obj.json, self._context)
 
     def was_authored(self, obj: KubernetesObject, state: Objects) -> bool:
-        """Check whether the object was managed by a user in `state`, which contains the objects at an earlier revision.
+        """Check whether the object was managed by a user, rather than a controller, at an earlier revision.
 
-        The earlier objects are needed for Endpoints, because their Service determines whether a controller manages
-        them.
+        `state` contains the objects at that revision. They are needed for an Endpoints object, because its Service
+        determines whether a controller manages it.
         """
         context = replace(self._context, has_selector=selects_pods(state))
         return is_authored(obj.identity, obj.json, context)
@@ -257,9 +255,9 @@ class Losses:
         return identity.kind in CONTAINERS or self._fits(identity)
 
     def may_be_loss(self, old: KeyValue, new: KeyValue | None) -> bool:
-        """Check whether the difference between two versions of an etcd key may mean that a selected object was lost.
+        """Check whether the change from `old` to `new` may be a deletion or unwanted edit of a selected object.
 
-        The two versions can come from any backup of the cluster.
+        The two versions of the etcd key can come from any backup of the cluster.
         """
         is_same = new is not None and new.create_revision == old.create_revision
         if new is not None and is_same and not self._is_terminating(new):
@@ -289,8 +287,8 @@ class Losses:
         return filter(self.includes, self.objects.objects(only=keys) if keys else ())
 
     def until(self, later: Objects) -> Iterator[Loss]:
-        """Yield the deletions and unwanted edits that happened between this source's last revision and the newer state
-        `later`. Objects that the user did not select are included too.
+        """Compare this source's last revision with a later state of the cluster, and yield the deletions and unwanted
+        edits in between. Objects that the user did not select are included too.
         """
         _ = self.objects.resources
         for key, before, after in differing(self.objects, later, Selection(seek=self._seek_anywhere)):
@@ -311,11 +309,11 @@ class Losses:
                 yield Loss(obj, self.objects.revision, self)
 
     def after(self, first: Revision, *, is_oldest: bool = False) -> Iterator[Loss]:
-        """Yield the losses after revision `first`, newest first, including losses of objects that the user did not
-        select.
+        """Yield the deletions and edits after revision `first`, newest first, including those of objects that the user
+        did not select.
 
-        Losses in other namespaces are needed only to confirm that an incident did not start earlier. Set `is_oldest` if
-        no older history will be searched, in which case those losses may be omitted.
+        Changes in other namespaces only serve to show whether an incident started in older history. If no older history
+        will be searched, set `is_oldest` so that they can be skipped.
         """
         return self.among(Selection(seek=self._seek_nearby if is_oldest else self._seek_anywhere), first)
 
@@ -336,12 +334,11 @@ class Losses:
         yield from self._between(selection, first, last)
 
     def _with_endings(self, selection: Selection, first: Revision) -> Selection:
-        """Narrow `selection` to the keys whose objects may have been deleted after revision `first`. This speeds up the
-        search by skipping the status updates that make up most of a day's history.
+        """Narrow `selection` to the keys whose objects may have been deleted after revision `first`, so that the search
+        skips the status updates that make up most of the history.
 
-        A deletion cannot be cancelled, so it is enough to look at keys that were removed and objects that are still
-        Terminating. The selection is returned unchanged if the search also covers edits, or if the source does not
-        support this optimisation.
+        A deletion cannot be cancelled, so such an object has either been removed or is still Terminating. The selection
+        is not narrowed if the search also covers edits, or if the source does not support this optimisation.
         """
         source = self.objects.source
         if self._has_edits or not isinstance(source, RepositorySource) or source.revision != self.objects.revision:
@@ -353,11 +350,10 @@ class Losses:
         return replace(selection, seek=seek_among(keys))
 
     def _unfinished_endings(self, selection: Selection) -> dict[bytes, int]:
-        """Return the keys of Helm release records and of objects that are still Terminating, each mapped to its mod
-        revision.
+        """Return the etcd keys of Helm release records and of Terminating objects, with their mod revisions.
 
-        Finding these keys requires reading every value, so only `selection` is searched. If the result of an earlier
-        full search is cached, it is returned instead, including the keys outside `selection`.
+        This requires reading every value, so only `selection` is searched. The result of a full search is cached and
+        reused, so the result may include keys outside `selection`.
         """
         if self._unfinished is not None:
             return self._unfinished
@@ -413,8 +409,8 @@ class Losses:
                 yield Loss(old, before, self, change=Change.CHANGED, after=new.json)
 
     def _loss(self, obj: KubernetesObject, after: JsonObject | None, revision: Revision) -> Iterator[Loss]:
-        """Yield a `Loss` if the object was deleted or edited in a way that is relevant to the search. `obj` is the old
-        version and `after` is the new one.
+        """Compare an object's old version (`obj`) with its new one (`after`), and yield a `Loss` if the change is a
+        deletion or an edit that the search is looking for.
         """
         if is_terminating(obj.json) or after == {}:
             return
@@ -431,9 +427,9 @@ class Losses:
                 yield change._replace(is_by_controller=True)
 
     def _counts(self, item: KeyValue) -> bool:
-        """Check whether a put may be part of an incident.
+        """Check whether an etcd write may be part of an incident.
 
-        A put that creates a key can qualify too. A Helm operation starts by creating a release record, and a faulty
+        The creation of an object can be, because a Helm operation starts by creating a release record, and a faulty
         change may create objects as well as edit them.
         """
         if item.version > 1:
@@ -485,7 +481,7 @@ class Losses:
     def has_named(self, revision: Revision) -> bool:
         """Check whether every object that the user specified by name exists at `revision` and is not terminating.
 
-        The result is always true if the restore prunes objects, because the named objects then do not have to exist.
+        With `--prune`, the result is always true, because the user may have specified an object in order to delete it.
         """
         return self._scope.prunes or all(
             any(not is_terminating(obj.json) for obj in self._named(self._at(revision), resources, name))
@@ -546,8 +542,8 @@ def present_in(later: Objects) -> Present:
 
 
 class _LaterState:
-    """A later state of the cluster, exposed through the `Present` interface. It records each key's `mod_revision` so
-    that unchanged objects can be skipped.
+    """A later state of the cluster, which can be used as a `Present` function to look up objects. It records each key's
+    `mod_revision` so that unchanged objects can be skipped.
     """
 
     def __init__(self, later: Objects) -> None:

@@ -151,11 +151,11 @@ def authors(before: JsonObject | None, after: JsonObject | None) -> tuple[Author
 
 
 def _owner(after: JsonObject | None, fields: tuple[FieldChange, ...]) -> tuple[Author, ...]:
-    """Return the field manager that owns all changed fields, as a one-element tuple. The tuple is empty if there is no
-    such manager or more than one.
+    """Return the field manager that owns all changed fields as a one-element tuple, or an empty tuple unless there is
+    exactly one such manager.
 
-    This is a fallback for `authors`, which looks for updated `managedFields` entries. If a manager writes twice within
-    one second, its entry does not change, so `authors` misses the second write.
+    Normally, `authors` identifies the writer by its updated `managedFields` entry. This fallback is needed because the
+    entry does not change if a manager writes twice within one second.
     """
     changed = {tuple(f"f:{name}" for name in field.path.partition("[")[0].split(".")[:2]) for field in fields}
     found = [

@@ -36,8 +36,8 @@ def revoked_before(accident: Accident, nearby: Sequence[Loss] = ()) -> frozenset
 
 
 def revoked_after(losses: Losses, revision: Revision) -> frozenset[Reference]:
-    """Find the first incident after `revision`, and return the objects that granted access, such as role bindings, and
-    were deleted just before it.
+    """Return the access-granting objects, such as role bindings, that were deleted just before the first incident after
+    `revision`.
     """
     found = list(accidents(losses.after(revision)))
     if not found:

@@ -1,12 +1,12 @@
 """Choose the restore point for `kube restore`.
 
 The restore point is just before the last deletion of a selected object. If nothing was deleted, it is just before the
-last edit. An edit counts only if it is newer than the last backup or affected an object that the user specified by
-name.
+last edit, provided that the edit is newer than the last backup or affected an object that the user specified by name.
 
-Users add `--overwrite` and `--prune` after reviewing the differences, so these options do not move the restore point.
-At most, they make the command ask the user to choose between restore points. There is one exception: if the selected
-objects do not point to a clear incident, the objects given to `--overwrite` determine the restore point.
+`--overwrite` and `--prune` normally do not move the restore point, because users add them after reviewing the
+differences at that point. At most, they make the command ask the user to choose between restore points. However, if the
+search for the selected objects does not find a clear incident, the objects given to `--overwrite` determine the restore
+point.
 """
 
 from collections.abc import Collection, Iterator
@@ -66,8 +66,8 @@ def _choose(search: Search, scope: Scope, present: Present) -> StateChoice:
     try:
         choice = _choose_by_selection(search, replace(scope, overwritten=()), present)
     except errors.BackstayError:
-        # This search may have failed on an old backup that is corrupt or cannot be decrypted. Search for the edit to
-        # overwrite instead, which may not need that backup.
+        # The search may have failed on an old backup that is corrupt or cannot be decrypted. Search again with the
+        # objects given to `--overwrite`, because their last edit may be found without that backup.
         return search.choose(scope, present)
     is_clear = choice.accident is not None and not choice.alternatives
     return choice if is_clear else search.choose(scope, present)
@@ -78,8 +78,8 @@ def _choose_by_selection(search: Search, selection: Scope, present: Present) -> 
     try:
         deletion = search.choose(selection, present)
     except errors.KeyUnavailable:
-        # A backup that cannot be decrypted may contain a deletion, and choosing an edit instead would hide that. So
-        # fall back to an edit only if the user specified the edited object.
+        # The backup that cannot be decrypted may contain a deletion, which the user would miss if an edit were chosen
+        # instead. Fall back to an edit only if the user specified the edited object.
         if selection.requests and _has_hit_named(change := search.choose(with_edits, present)):
             return change
         raise
@@ -98,11 +98,11 @@ def _has_hit_named(choice: StateChoice) -> bool:
 def _with_other_versions(
     choice: StateChoice, chosen: Accident, search: Search, scope: Scope, present: Present
 ) -> StateChoice:
-    """Add other restore points that the user may have meant to `choice`.
+    """Return `choice` with any other restore points that the user may have meant.
 
-    An object that still exists may have been affected by several incidents, and the restore point before each of them
-    is an alternative. Only objects that the user specified or asked to overwrite are considered, and only their most
-    recent relevant incidents.
+    If several incidents affected an object that still exists, the restore point before each of them is a candidate.
+    This is checked only for the objects that the user specified or asked to overwrite, and only for their most recent
+    incidents.
     """
     state = Losses(chosen.state_before, scope)
     wanted = state.at_end(lambda head: state.counts_edits(head.identity) or state.is_named_with_type(head.identity))

@@ -1,17 +1,18 @@
-"""Decide whether the user might want a different version of an existing object from the one at the chosen restore
-point.
+"""Decide whether the user might want to restore a different version of an existing object than the one at the chosen
+restore point.
 
-A version that is rated plausible causes a prompt, whereas other versions are at most listed. A version is plausible if
-its object would be overwritten and either of the following is true:
+For example, a password may have been changed by mistake, and an annotation added just afterwards. Undoing only the last
+change would not bring back the password.
 
-* It is the version before the object's last change.
-* The edit that replaced it is still in effect, and no backup was taken between that edit and the chosen restore point.
+The user is asked to choose if another version is plausible; other versions are at most listed. For an object that would
+be overwritten, these versions are plausible:
 
-If a controller made the last change, the version before the last edit by a user is also plausible. Versions before a
-controller's earlier changes are only listed.
+* The version before the object's last change.
+* The version before an edit that is still in effect, if no backup was taken between that edit and the chosen restore
+  point.
 
-These rules prevent a harmless change, such as a new annotation, from masking a password change just before it. If an
-edit was itself overwritten later, the version before that edit is only listed.
+If a controller made the last change, the version before the last edit by a user is plausible too. The versions before a
+controller's earlier changes, and before edits that were later overwritten, are only listed.
 """
 
 from collections.abc import Callable, Sequence
@@ -36,8 +37,8 @@ class Weight(IntEnum):
 class VersionReview:
     """A search for other versions of `objects` that the user may want to restore instead.
 
-    The objects come from the restore point (`state`) before the selected incident (`chosen`). The caller must pass in
-    incidents from newest to oldest.
+    `chosen` is the selected incident, and `state` is the restore point before it, from which the objects come.
+    Incidents must be passed to `weigh` from newest to oldest.
     """
 
     def __init__(
@@ -61,8 +62,8 @@ class VersionReview:
         self._overridden: set[bytes] = set()
         """The etcd keys of the objects for which all changes found so far were made by controllers."""
         differing = {obj.key for obj in objects if state.differs(obj, present(obj))}
-        # When the user selects a whole resource type, review only the objects that the restore would replace. If it
-        # would not replace any, the user must want to undo a different change, so review all of them.
+        # If the user selected a whole resource type, review only the objects that the restore would replace. If there
+        # are none, the user must be trying to undo a different change, so review all selected objects.
         relevant = (obj for obj in objects if not differing or obj.key in differing or obj.key in self._named)
         self._known = {obj.key: [obj] for obj in relevant if not revision_of(obj.json)}
         """The distinct versions of each object, starting with the version at the chosen restore point."""

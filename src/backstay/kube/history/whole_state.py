@@ -49,13 +49,13 @@ class WholeState:
     accident: str = ""
     accident_time: datetime | None = None
     version: Version | None = None
-    """When several restore points are offered as alternatives, the version of the object that sets this one apart."""
+    """The object version that distinguishes this restore point from the others, if several are offered."""
     file: str = ""
     """The snapshot file that contains or precedes this restore point, if the source is a directory of snapshots."""
     earlier: EarlierChanges | None = None
     recent_source: str = ""
-    """Where to read the restore point if it is not in any backup: either `live` (the running etcd) or a snapshot left
-    by backstay 0.7.0.
+    """The source of a restore point that is not in any backup: `live` for the running etcd, or a snapshot that backstay
+    0.7.0 saved.
     """
     gap: Gap | None = None
     """The period between this restore point and the incident for which no changes were recorded, if there is one."""
@@ -83,7 +83,8 @@ class WholeState:
 class StateChoice:
     """The result of choosing a restore point.
 
-    `alternatives` is empty if `likely` is the only plausible choice. Otherwise it contains all of the candidates.
+    `likely` is the best candidate. If other restore points are plausible too, `alternatives` lists all of the
+    candidates; otherwise it is empty.
     """
 
     likely: WholeState
@@ -101,8 +102,8 @@ class StateChoice:
     is_after_last_backup: bool = False
     """Whether the incident started after the most recent backup of any kind."""
     reaches_present: bool = False
-    """Whether the search saw every change from the source's last revision up to the current state of etcd. Applies only
-    if an incident was found.
+    """Whether the search covered every change up to the present, with no gap after the source's last revision. Applies
+    only if an incident was found.
     """
     read_since: datetime | None = None
     """The time of the oldest backup that was searched. Applies only if no incident was found."""

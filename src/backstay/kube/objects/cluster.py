@@ -89,7 +89,9 @@ class Objects(Closing):
 
     @property
     def has_sampled_objects(self) -> bool:
-        """Whether the records that were sampled on opening include a Kubernetes object. The sample can come from any revision."""
+        """Whether a Kubernetes object is among the key-value records that were sampled when the source was opened.
+        These records can come from any revision.
+        """
         return any(
             (found := self.layout.identify(key_value.key)) is not None and found.resource for key_value in self._sample
         )
@@ -316,8 +318,8 @@ class Objects(Closing):
         return (self._past(record) for record in self.source.history(key) if self._shows(record))
 
     def versions(self, key: bytes) -> Iterator[Past]:
-        """Yield the revisions of a key as `history` does, and include the versions in earlier backups if the source is
-        a repository.
+        """Yield every stored version of a key. Unlike `history`, this includes the versions in earlier backups if the
+        source is a repository.
         """
         return (self._past(record) for record in self.source.versions(key) if self._shows(record))
 

@@ -6,8 +6,8 @@ from backstay.kube.objects.cluster import Choice, Objects
 class Names:
     """An index of the object names in a source.
 
-    If `by_key` is set, each object is looked up directly by its etcd key, which is faster for a file that has already
-    been listed. If `namespace` is given, lookups in that namespace do not read any other namespace.
+    With `by_key`, objects are looked up individually by etcd key instead, which is faster if the source is a file whose
+    keys have already been listed. With `namespace`, lookups in that namespace do not read any other namespace.
     """
 
     def __init__(self, objects: Objects, namespace: str | None = None, *, by_key: bool = False) -> None:

@@ -19,11 +19,10 @@ from backstay.text.values import after_prefix
 
 
 class KeyRanges:
-    """The etcd key ranges of the resource types that the predicate `is_wanted` accepts. If `namespaces` is given, the
-    ranges of namespaced types cover only those namespaces.
+    """The etcd key ranges of the resource types that `is_wanted` accepts. If `namespaces` is given, the ranges of
+    namespaced types cover only those namespaces.
 
-    Most sources never call `seek`, so the list of resource types is not loaded (by calling `resources`) until the first
-    `seek`.
+    The resource types are loaded lazily, on the first call to `seek`, because most sources never call it.
     """
 
     def __init__(
@@ -54,8 +53,8 @@ class KeyRanges:
         starts = sorted([*directories, *(f"{prefix}/".encode() for prefix in layout.prefixes)])
         bounds: list[bytes] = []
         for directory, (resource, prefix) in sorted(directories.items()):
-            # Never skip a key prefix that may also hold objects of another resource. That can happen if another
-            # resource's prefix is nested inside it, or if it lies under two of the API server's prefixes.
+            # Never skip a key prefix that may also hold objects of another resource. This is possible if the prefix
+            # contains another resource's prefix, or if it falls under two of the API server's root prefixes.
             contained = bisect_left(starts, after_prefix(directory)) - bisect_left(starts, directory)
             below = sum(directory.startswith(f"{each}/".encode()) for each in layout.prefixes)
             if contained == below == 1:

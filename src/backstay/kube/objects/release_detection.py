@@ -89,8 +89,8 @@ class Evidence:
         self._youngest_in: dict[str, Release] = {}
         self._since: dict[str, dict[int, tuple[Release, str]] | None] = {}
         self._spent: set[bytes] = set()
-        """The protobuf envelope headers of the types that can be skipped, because they have no fields newer than the
-        Kubernetes release detected so far.
+        """The types that no longer need to be inspected, identified by their protobuf envelope header. None of their
+        fields is newer than the Kubernetes release detected so far.
         """
 
     def release(self) -> Release:
@@ -148,8 +148,8 @@ class Evidence:
             self._at_least(since)
 
     def _is_spent(self, name: str) -> bool:
-        """Check whether a protobuf message type can no longer indicate a newer Kubernetes release, because none of its
-        fields is newer than the release detected so far.
+        """Check whether a protobuf message type can be skipped. If none of its fields is newer than the Kubernetes
+        release detected so far, it cannot change the result.
         """
         return self._lowest is not None and self._youngest(name) <= self._lowest
 
@@ -164,8 +164,9 @@ class Evidence:
             if message is None:
                 self._since[name] = None
             else:
-                # The stored data does not include the names of nested types, and a type may have been renamed between
-                # releases. A field is therefore evidence of a release only if it was added later than its type.
+                # Count a field as evidence only if it was added in a later release than its type. The age of the type
+                # itself is not evidence, because the names of nested types are not stored and the type may have existed
+                # earlier under another name.
                 young = {number: since for number, since in message.since_of_fields().items() if since > message.since}
                 self._since[name] = {
                     field.number: (

@@ -1,9 +1,11 @@
 """Estimate the time of a revision that has no timestamp of its own, such as a deletion.
 
 Kubernetes writes the current time to etcd every few seconds, through Events and the Lease renewals of nodes and the
-control plane. Any timestamp in an earlier revision is a lower bound. A later revision can contain an old timestamp,
-however, because an Event repeats the start time of its series and an edited Lease keeps its last renewal time. Only the
-creation of an object or the renewal of a Lease therefore gives an upper bound.
+control plane. A revision's time is estimated from the timestamps in the revisions before and after it.
+
+Any timestamp in an earlier revision is a valid lower bound. For the upper bound, only the creation of an object or the
+renewal of a Lease is used. Other writes can contain old timestamps: an Event repeats the start time of its series, and
+an edited Lease keeps its last renewal time.
 """
 
 from bisect import bisect_right
@@ -70,8 +72,8 @@ def moments_around(objects: Objects, revisions: Iterable[Revision]) -> dict[Revi
 
 
 def _records_around(objects: Objects, selection: Selection, revision: Revision) -> Iterator[Record]:
-    """Return the records of the selected keys, starting no later than the last put at or before `revision`. Older
-    records may be omitted.
+    """Return the records of the selected keys, skipping old ones where possible. The last write at or before `revision`
+    is always included, as are all later records.
     """
     source = objects.source
     first = Revision(max(revision - _NEARBY_REVISIONS, source.compact_revision + 1))
@@ -167,15 +169,17 @@ def _ticks(records: Iterator[Record], *, remembers: bool) -> Iterator[_Tick]:
 
 
 def _next_write_time(objects: Objects, ticks: Sequence[_Tick], index: int) -> str:
-    """Return the latest time at which the record at `ticks[index]` can have been written. This is the first reliable
-    timestamp in that record or a later one.
+    """Return an upper bound for the time at which `ticks[index]` was written: the first reliable timestamp in that
+    record or a later one.
     """
     times = (_write_time(objects, *ticks[later]) for later in range(index, len(ticks)))
     return next(filter(None, times), _NEVER)
 
 
 def _write_time(objects: Objects, record: Record, previous: KeyValue | None) -> str:
-    """Return the time at which `record` was written, or an empty string if its timestamps may predate the write."""
+    """Return the time at which `record` was written, or an empty string if it is unknown. Only the creation of an
+    object and the renewal of a Lease have reliable timestamps.
+    """
     json = objects.decode(record.item).json
     renewed = text(json, "spec", "renewTime")
     if record.item.version == 1:

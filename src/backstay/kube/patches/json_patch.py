@@ -55,8 +55,8 @@ def apply_operations(
 ) -> JsonObject:
     """Return a patched copy of `document`, or raise `ValueError` if an operation cannot be applied.
 
-    If `document` is a stripped version of `whole`, removing a field that was already stripped is not an error. Several
-    patches can share one `budget`.
+    If fields have been stripped from `document`, pass the original as `whole`, so that a `remove` operation on such a
+    field does not fail. `budget` limits how much the document may grow, and can be shared by several patches.
     """
     budget = budget or growth_budget()
     patched = copy.deepcopy(document)

@@ -27,8 +27,8 @@ _MERGE_KEYS = {
 }  # fmt: skip
 """The merge key that identifies the elements of each list. `ports` uses `containerPort` in a container and `port` in a Service."""
 _TWO_KEYS = {"ports": ("protocol", "TCP"), "topologySpreadConstraints": ("whenUnsatisfiable", "")}
-"""The lists that have a secondary merge key, with that key and its default value. kustomize keeps a patched element of
-these lists in its original position.
+"""The lists that have a secondary merge key, each mapped to that key's name and default value. In these lists,
+kustomize leaves a patched element in its original position.
 """
 _REPLACED = (("imagePullSecrets",), ("ports",))
 """The top-level lists that a patch replaces instead of merging: `imagePullSecrets` in ServiceAccounts and `ports` in

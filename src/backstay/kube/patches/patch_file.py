@@ -129,8 +129,8 @@ def _merge_patch(entry: JsonObject, content: JsonObject, place: str) -> Patch:
     if is_deletion(content):
         raise ValueError("a patch cannot delete an object; use --exclude to skip it")
     target = _target(entry["target"]) if "target" in entry else _named_by(content)
-    # The name and kind are normally removed from the patch. If the patch options allow one of them to change, keep that
-    # field, so that an attempt to change it is rejected later. Renaming objects is not supported.
+    # Remove the name and kind from the patch, unless its options allow them to change. Renaming is not supported, but
+    # keeping these fields ensures that an attempt to rename is rejected later instead of being ignored.
     allowed = [_OPTIONS[name] for name, value in _typed(entry.get("options", {}), is_yaml_1_1=True).items() if value]
     changes = _without(content, {"apiVersion", "kind"} - {path[0] for path in allowed})
     if isinstance(content.get("metadata"), dict):

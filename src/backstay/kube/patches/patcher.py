@@ -19,9 +19,8 @@ _IDENTITY = (("apiVersion",), ("kind",), ("metadata", "name"), ("metadata", "nam
 class Patcher:
     """The patches that one command applies to Kubernetes objects.
 
-    `find_volume` looks up a PersistentVolume by name and returns it as it will exist in the target cluster. If a
-    namespace is being copied, `copied_from` is the original namespace, and a patch may also use that name to select its
-    objects.
+    `find_volume` looks up a PersistentVolume by name, as it will exist in the target cluster. When a namespace is
+    copied, patches can also select objects by the name of the original namespace (`copied_from`).
     """
 
     def __init__(
@@ -37,11 +36,10 @@ class Patcher:
     ) -> JsonObject:
         """Patch an object that the user selected, and record which patches matched.
 
-        `is_revision` indicates that the object is a rollout revision. Only patches whose target specifies a kind apply
-        to such an object.
+        A workload's rollout revision (`is_revision`) is patched only if the patch's target specifies a kind.
 
-        If `obj` has been cleaned up for export, `stored` is the original object. A patch may then also remove fields
-        that exist only in the original.
+        If fields have been stripped from `obj` for export, pass the original as `stored`, so that a patch that removes
+        one of those fields does not fail.
         """
         patches = [
             patch for patch in self._targeting(identity, obj) if not is_revision or "kind" in patch.target.patterns

@@ -174,7 +174,8 @@ def _compare(left: str, right: str) -> int:
         first, first_end = _number(left, index)
         second, second_end = _number(right, index)
         if "0" in (one, other) and _follows_digit(left, index):
-            # A zero in the middle of a number is significant, so the number with more digits is greater.
+            # These digits continue a number that began earlier, so their leading zeros are significant and the longer
+            # run of digits is the greater number.
             first += 10 ** (first_end - index)
             second += 10 ** (second_end - index)
         for this, that in ((first, second), (first_end, second_end)):

@@ -67,10 +67,11 @@ def refusal(verb: str, group: str, resource: str, subresource: str, *, show_secr
 
 
 def review(kind: Resource, body: bytes, resources: Iterable[Resource], *, show_secrets: bool) -> JsonObject:
-    """Respond to an identity or access review request (see `REVIEWS`). Raise `Failure` if the request is malformed.
+    """Respond to a request such as `kubectl auth whoami` or `kubectl auth can-i` (see `REVIEWS`). Raise `Failure` if
+    the request is malformed.
 
-    The response reports whether the client may read full objects, not whether it may list them as a table. Otherwise,
-    k9s would assume that it can list Secrets, and would display an empty list when its request is denied.
+    Access is reported as allowed only if the client may read the full objects; being able to list them as a table is
+    not enough. Otherwise, k9s would try to list Secrets and would show an empty list when the request is denied.
     """
     answer: JsonObject = {"kind": kind.kind, "apiVersion": f"{kind.group}/v1", "metadata": {}}
     if kind == _SELF:

@@ -194,10 +194,10 @@ def _number(query: _Query, name: str) -> int:
 
 
 def require_fields(selector: FieldSelector, served: ServedType, objects: Objects) -> None:
-    """Raise `Failure` with the API server's message if a selector field is in neither the type's schema nor any of its
-    objects.
+    """Reject a field selector that uses an unknown field, by raising `Failure` with the API server's message. A field
+    is unknown if it is neither in the type's schema nor in any object of that type.
 
-    A selector with an unknown field would otherwise return an empty list, which looks like a valid result.
+    Without this check, the request would return an empty list, which looks like a valid result.
     """
     message = message_name(served.api_version, served.resource.kind)
     for term in selector.terms:

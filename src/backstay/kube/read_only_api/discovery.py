@@ -156,8 +156,8 @@ def _stored_version(resource: Resource, objects: Objects) -> str | None:
 
 
 def _named(resource: Resource) -> Resource:
-    """Return `resource` with its kind filled in, because clients require a kind. The kind is unknown if no CRD or
-    object could be decoded, and is then derived from the resource's singular name.
+    """Return `resource` with a non-empty kind, which clients require. If the kind is unknown because no CRD or object
+    could be decoded, it is derived from the resource's singular name.
     """
     return resource._replace(kind=resource.kind or resource.singular.capitalize())
 

@@ -50,8 +50,8 @@ def require_rights(api: ApiServer, plan: Plan) -> None:
 
 
 def _missing(api: ApiServer, everywhere: Right, rights: list[Right]) -> list[Right]:
-    """Return the permissions in `rights` that the user does not have. `everywhere` is a cluster-wide permission that
-    includes all of them, so it is checked first.
+    """Return the permissions in `rights` that the user does not have. The cluster-wide permission (`everywhere`) is
+    checked first, because it includes all of the others.
     """
     if _is_allowed(api, everywhere):
         return []

@@ -47,8 +47,8 @@ class Cascade:
                 self._dependents.setdefault(parent, []).append(obj)
 
     def at_risk(self, deleted: Addition) -> list[Addition]:
-        """Return the dependents of `deleted`, including those that would be deleted only if their other owners were
-        deleted too.
+        """Return all dependents of `deleted` that are at risk of being deleted with it. This includes dependents that
+        also have other owners.
         """
         return self._follow([deleted], spares_shared=False)
 
@@ -104,9 +104,7 @@ class Additions:
         self._cascade = Cascade(())
         self._older: Addition | None = None
         self._users: dict[Reference, str] = {}
-        """The objects that are still in use because a patch or an excluded object refers to them. Each is mapped to a
-        description of what refers to it.
-        """
+        """The objects that are still in use by a patched or excluded object, each mapped to a description of what uses it."""
 
     def find(self, plan: Plan, *, prunes: bool) -> None:
         """Find the objects that were added since the backup and record them in `plan.added`. Types that cannot be
@@ -136,10 +134,11 @@ class Additions:
                 addition.is_pruned = not addition.why
 
     def add_dependents(self, plan: Plan) -> None:
-        """Add the dependents of pruned objects to the plan, so that they are also displayed and saved.
+        """Add the dependents of pruned objects to the plan, because Kubernetes deletes them too. They are then also
+        shown to the user and saved.
 
-        Kubernetes deletes these dependents along with the pruned objects. Dependents that a controller creates are
-        omitted, unless they may hold data or are rollout revisions.
+        Dependents that a controller creates are normally omitted. Rollout revisions and objects that may hold data are
+        always added.
         """
         listed = {addition.reference: addition for addition in plan.added}
         for obj in self._cascade.taken(plan.pruned):
@@ -224,7 +223,9 @@ class Additions:
         return version.isdecimal() and int(version) <= self._objects.revision
 
     def _creator(self, obj: Addition) -> Creator:
-        """Determine who created the object. The deletion timestamp is ignored, because a Terminating object is still in effect."""
+        """Determine whether a user or a Kubernetes component created the object. A Terminating object is treated like
+        any other, because it is still in effect.
+        """
         identity, metadata = obj.identity, mapping(obj.living, "metadata")
         whole = {**obj.living, "metadata": {**metadata, "deletionTimestamp": ""}}
         creator = creator_of(identity, whole, left_out(identity, whole, self._context), self._context)

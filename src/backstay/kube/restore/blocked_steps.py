@@ -21,8 +21,8 @@ def waiting_text(blocker: Step) -> str:
 
 
 def settle_exclusions(plan: Plan, stays_missing: Callable[[Reference], bool]) -> None:
-    """Handle objects that refer to an object that is both missing from the cluster and excluded from the restore. Skip
-    those that cannot be restored without the missing object, and warn about the others.
+    """Handle objects that depend on a missing object that the user has excluded from the restore. They are skipped if
+    they cannot be restored without it; otherwise, a warning is added.
     """
     users: dict[Reference, Step] = {}
     for step in (step for step in plan.steps if step.may_be_created or (step.is_awaited and step.is_expected)):
@@ -41,10 +41,10 @@ def settle_exclusions(plan: Plan, stays_missing: Callable[[Reference], bool]) ->
 
 
 def settle_unreadable(plan: Plan, living: Living) -> None:
-    """Skip custom resources that may own a deleted object whose backup cannot be decoded.
+    """Skip a custom resource if it may own a deleted object that cannot be decoded from the backup.
 
-    That object cannot be restored. If its owner were restored without it, the owner's Kubernetes operator would create
-    a new object in its place.
+    The undecodable object cannot be restored. If only its owner were restored, the owner's operator would create a new
+    object in its place.
     """
     lost = {
         step.identity.namespace: step.reference
@@ -76,10 +76,11 @@ def hold_back_blocked(plan: Plan) -> None:
 
 
 def hold_back_for_finalizers(plan: Plan, held: Sequence[Obstacle]) -> None:
-    """Remove the objects that are blocked by finalizers from the plan, and postpone the restore of all workloads.
+    """Skip the objects whose deletion is blocked by finalizers, and postpone the restore of all workloads.
 
-    A finalizer may be stuck because its controller is missing, and one of the workloads may be that controller. Once
-    restored, it would run the finalizer and immediately delete the resources that belong to the terminating objects.
+    A finalizer may be stuck because its controller is not running, and one of the workloads may be that controller.
+    Once restored, the controller would run the finalizer and immediately delete the resources of the terminating
+    objects.
     """
     reasons = {obstacle.reference: f"blocked by {', '.join(foreign_finalizers(obstacle.living))}" for obstacle in held}
     reasons |= {Reference.to(one.container): f"it is waiting for {one.reference}" for one in held if one.container}
@@ -119,10 +120,10 @@ def drop_surplus_pods(plan: Plan) -> None:
 
 
 def fail_dependents(plan: Plan) -> None:
-    """Mark the objects whose owner or namespace could not be restored as failed.
+    """Mark an object as failed if its owner or namespace could not be restored.
 
-    This applies to objects that still have to be linked to their owners, and to objects that a controller was expected
-    to recreate.
+    This affects objects whose owner references still have to be updated, and objects that a controller was expected to
+    recreate.
     """
     absent = {step.reference: step for step in plan.steps if step.problem and step.was_missing and not step.is_created}
     for step in plan.steps:

@@ -33,8 +33,9 @@ class Claims:
         }
 
     def settle(self) -> None:
-        """Predict what will happen to each PVC's data (`fate`) and which volume the PVC must be bound to (`volume`).
-        This covers PVCs that will be created and existing PVCs that no longer have their original disk.
+        """Predict what will happen to the data of each PVC, and decide which volume the PVC must be bound to.
+
+        This covers the PVCs that will be created, and existing PVCs that no longer have their original disk.
         """
         for step in self._plan.of(Action.CREATE, Action.KEEP, Action.CONFLICT):
             old = text(step.unpatched or step.stored, "spec", "volumeName")
@@ -52,8 +53,8 @@ class Claims:
         self._plan.warnings += self._volumes_on_nodes()
 
     def _note(self, claim: Step, old: str, fate: Fate | None, volume: str) -> None:
-        """Record what the restore is expected to do to a PVC's data. `fate` is that outcome, or None if the PVC already
-        has its original disk.
+        """Record the predicted outcome for a PVC's data (`fate`) in the PVC's step. The outcome is None if the PVC
+        already has its original disk.
         """
         claim.fate, claim.volume = fate, volume
         if not old:

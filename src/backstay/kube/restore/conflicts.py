@@ -74,8 +74,8 @@ def differences(
     # Ignore addresses and volumes when restoring to a different cluster.
     compare = drift if context.keeps_addresses else written_fields
     fields = compare(identity, stored, living, context)
-    # The comparison strips `volumeName` if the target is a different cluster, so put the live value back for the
-    # report.
+    # For a restore to a different cluster, the comparison strips `volumeName`. Put the live value back so that the
+    # report shows it.
     if volume := text(living, "spec", "volumeName"):
         fields = tuple(field._replace(after=volume) if field.path == "spec.volumeName" else field for field in fields)
     return without_completions(identity, fields) if is_patched else fields
@@ -108,11 +108,11 @@ def is_unfinished(living: JsonObject) -> bool:
 
 
 def is_recreation(stored: JsonObject, living: JsonObject) -> bool:
-    """Check whether the live object `living` is a recreated version of the backed-up object `stored`, for example from
-    an earlier restore. It does not count if a different controller has adopted it.
+    """Check whether the live object `living` is a recreation of the backed-up object `stored`, for example by an
+    earlier restore. It must have a new UID and must not have been adopted by a different controller.
 
-    A recreated object is treated as having the same dependencies and owners as the backed-up object. Otherwise,
-    rerunning the command would overlook the objects that the first attempt could not restore, and exit with status 0.
+    The planner follows the dependencies and owners of a recreated object as it does for the backed-up one. Otherwise, a
+    rerun would overlook the objects that the first attempt failed to restore, and would exit with status 0.
     """
     before, now = (
         (text(owner, "kind"), text(owner, "name")) for owner in (controller_of(stored), controller_of(living))
@@ -122,11 +122,11 @@ def is_recreation(stored: JsonObject, living: JsonObject) -> bool:
 
 
 def has_come_back(needed: KubernetesObject | None, living: JsonObject, context: ExportContext) -> bool:
-    """Check whether an earlier restore may have recreated an object that another object depends on. If so, the
-    recreated object's own dependencies may still be missing.
+    """Check whether a dependency may have been recreated by an earlier restore, in which case its own dependencies may
+    still be missing.
 
-    The result is False for built-in cluster-scoped objects other than namespaces, such as classes, ClusterRoles and
-    CRDs. Another cluster can have identical versions of these without any restore.
+    Built-in cluster-scoped objects such as classes, ClusterRoles and CRDs never qualify, because another cluster can
+    have identical ones without any restore. Namespaces can qualify.
     """
     if needed is None or needed.json is None or not is_recreation(needed.json, living):
         return False
@@ -139,9 +139,9 @@ def has_come_back(needed: KubernetesObject | None, living: JsonObject, context: 
 def has_lost_aggregation(stored: JsonObject, living: JsonObject) -> bool:
     """Check whether an aggregated ClusterRole was recreated without its `aggregationRule`.
 
-    The aggregation controller uses server-side apply, so it can recreate a role that was just deleted, with only the
-    rules. Roles that any other manager has written are excluded, because restoring the `aggregationRule` would make the
-    controller replace their rules.
+    The aggregation controller writes the rules with server-side apply, which recreates a role that was just deleted,
+    but with only its rules. The result is False if any other field manager has written to the role, because restoring
+    the `aggregationRule` would make the controller replace that manager's rules.
     """
     writers = {text(entry, "manager") for entry in mappings(living, "metadata", "managedFields")}
     is_same = text(living, "metadata", "uid") == text(stored, "metadata", "uid")

@@ -175,7 +175,8 @@ class Lacks:
     def _needs_no_new_volume(self, step: Step) -> bool:
         """Check whether the object can be restored without provisioning a new volume.
 
-        A StatefulSet qualifies if all of its PVCs exist or are in the plan, because those PVCs are checked separately.
+        For a StatefulSet, it is enough that each of its PVCs exists or is in the plan. The PVCs in the plan are checked
+        separately.
         """
         if step.identity.group_resource == "statefulsets.apps":
             claims = claims_of_replicas(step.identity, step.stored)

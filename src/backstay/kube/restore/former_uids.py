@@ -18,8 +18,8 @@ _UID = re.compile(r"(?<![\w-])[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}(?![\w-
 
 
 def note_former_uids(steps: Iterable[Step]) -> None:
-    """Find objects that still refer to a restored object by its old UID. Each step's `former_uids` is set to the
-    restored objects whose old UIDs appear in the step's body.
+    """Find the objects that still contain the old UID of a restored object, and record those restored objects in each
+    step's `former_uids`.
     """
     created = list(steps)
     by_uid: dict[str, Reference] = {

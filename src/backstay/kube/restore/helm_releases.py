@@ -50,8 +50,8 @@ def keep_releases_whole(plan: Plan, objects: Objects, living: Living, helm_optio
                 raise
             continue
         if not present or any(record.get("data") == present[-1].get("data") for record in stored):
-            # The latest release record is missing or is also in the backup. Helm has therefore not changed the release
-            # since the backup, although newer release records may have been deleted.
+            # Helm has not changed the release since the backup: either the cluster has no release records, or its
+            # latest one is also in the backup. Newer records may have been deleted, however.
             continue
         name = f"the Helm release {release.name} in {release.namespace}"
         # If the source is a partial snapshot, it contains only the Helm release records that an earlier restore
@@ -114,8 +114,8 @@ def _records(release: HelmRelease, candidates: Iterable[JsonObject]) -> list[Jso
 def _goes_back_whole(
     release: HelmRelease, steps: list[Step], added: list[Addition], stored: list[JsonObject], present: list[JsonObject]
 ) -> bool:
-    """Check whether the plan rolls the Helm release back completely. It must cover all of Helm's release records, and
-    every object that differs between the backed-up and current revisions of the release.
+    """Check whether the plan rolls the Helm release back completely. For this, it must cover all of the release's
+    records, and every object that differs between the backed-up and the current revision of the release.
     """
     old, new = manifests_of(stored[-1]) if stored else [], manifests_of(present[-1])
     if old is None or new is None:

@@ -27,7 +27,7 @@ def link_patch(step: Step, found: JsonObject, look_up: LookUp) -> JsonObject:
         patch["metadata"] = {"ownerReferences": owners}
     claim = claim_of(found, look_up) if step.identity.group_resource == "persistentvolumes" else None
     # Kubernetes binds a new PVC to a volume that is reserved for its name, but does not rebind a PVC in the `Lost`
-    # phase.
+    # phase. For such a PVC, set the UID in the volume's `claimRef` explicitly.
     if text(claim, "status", "phase") == "Lost" and not text(found, "spec", "claimRef", "uid"):
         patch["spec"] = {"claimRef": {"uid": text(claim, "metadata", "uid")}}
     if patch:

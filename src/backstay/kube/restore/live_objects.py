@@ -31,20 +31,21 @@ because each failure can take as long as a webhook timeout.
 
 @dataclass(slots=True)
 class Forecast:
-    """The changes that are expected to happen in the cluster before the restore starts writing. `namespaces` lists the
-    namespaces that will be deleted. `objects` maps each affected object to its new version, or to None if it will be
-    deleted.
+    """The changes that are expected in the cluster before the restore starts writing.
+
+    `namespaces` lists the namespaces that will be deleted. `objects` maps each affected object to its new version, or
+    to None if it will be deleted.
     """
 
     namespaces: Collection[str] = ()
     objects: dict[Reference, JsonObject | None] = field(default_factory=dict)
 
     def of(self, reference: Reference, present: JsonObject | None) -> JsonObject | None:
-        """Return an object as it is expected to be when the restore starts writing, or None if it will not exist by
-        then.
+        """Return an object as it is expected to be when the restore starts writing, or None if it will have been
+        deleted by then.
 
-        An object that is already Terminating is still returned unless it is in `objects`, so that the plan can report
-        what its deletion is waiting for.
+        An object that is already Terminating is returned even if its namespace will be deleted, so that the plan can
+        report what is blocking its deletion. An entry in `objects` always takes precedence.
         """
         is_doomed = reference.namespace in self.namespaces and not is_terminating(present)
         return self.objects.get(reference, None if is_doomed else present)

@@ -225,10 +225,10 @@ class Writer:
         self._remember(step, found)
 
     def _complete_successor(self, step: Step, endpoint: Endpoint, found: JsonObject, uids: Mapping[str, str]) -> None:
-        """Update an object that a controller has just recreated so that it matches the backup source.
+        """Update an object that a controller has just recreated so that it matches the backup.
 
-        This is needed if the restore deleted an object that was in its way, and a controller immediately created a
-        replacement.
+        This is needed if the restore deleted a conflicting object, and a controller created a replacement before the
+        restore could.
         """
         step.living = found
         step.is_created = True
@@ -374,8 +374,8 @@ class Writer:
 
 
 def _was_released(obstacle: Obstacle) -> bool:
-    """Check whether an object that blocked the restore has had its finalizer removed. Objects that hold data are
-    excluded. Once the finalizer is gone, a GitOps tool may recreate the object immediately.
+    """Check whether the restore was blocked by the finalizer of an object that does not hold data. Once that finalizer
+    has been removed, a GitOps tool may recreate the object immediately.
     """
     return obstacle.kind is ObstacleKind.FINALIZER and obstacle.identity.kind not in HOLD_DATA
 
@@ -392,8 +392,8 @@ def _restores_status(step: Step, endpoint: Endpoint) -> bool:
 def _first_query(step: Step) -> str:
     """Return the query string for the first write of a step.
 
-    Patched objects that have not been validated use strict field validation, so that a misspelt field is not silently
-    dropped. Other objects do not, because an old object may contain obsolete fields.
+    If the object was patched and has not been validated yet, strict field validation is requested so that a misspelt
+    field is not silently dropped. It is not used for other objects, because an old object may contain obsolete fields.
     """
     return f"?fieldManager={UNFINISHED}" + (STRICT if step.is_patched and not step.is_validated else "")
 

@@ -47,8 +47,8 @@ class ObstacleSearch:
         self._is_other_cluster = is_other_cluster
 
     def find(self, plan: Plan) -> list[Obstacle]:
-        """Return the existing objects that prevent `plan` from being carried out. If one of them must not be replaced,
-        the reason is saved in the `remedy` field of that object's step.
+        """Return the existing objects that block `plan`. If such an object must not be replaced, the reason is stored
+        in its step's `remedy`.
         """
         found = [obstacle for step in plan.steps if (obstacle := self._of_step(step, plan))]
         for step in plan.of(Action.CREATE):
@@ -78,10 +78,10 @@ class ObstacleSearch:
         return found
 
     def volumes_behind(self, obstacles: Sequence[Obstacle]) -> Iterator[str]:
-        """Yield the volumes whose disks would be deleted if `obstacles` were removed.
+        """Yield the volumes whose disks would be deleted if the blocking objects in `obstacles` were removed.
 
-        An obstacle can block the deletion of its namespace. Removing it lets that deletion finish, which deletes the
-        namespace's PVCs. The result includes volumes that the user did not select for the restore.
+        A blocking object may be what keeps its namespace in the Terminating state. Removing it lets the deletion
+        finish, which deletes all PVCs in the namespace, including those that the user did not select.
         """
         namespaces = {obstacle.identity.namespace for obstacle in obstacles if obstacle.holds_namespace}
         for claim in (claim for namespace in namespaces for claim in self._living.of_kind(_CLAIM, namespace)):
@@ -121,10 +121,11 @@ class ObstacleSearch:
         return obstacle
 
     def _compare_sizes(self, claim: Obstacle, old_volume: str) -> None:
-        """Record whether a StatefulSet's template now requests more storage than the PVC's original volume has.
+        """Check whether a StatefulSet now requests more storage for this PVC than the original volume has, and record
+        the result in `claim`.
 
-        The StatefulSet may recreate the PVC before the restore does, and Kubernetes does not bind a reserved volume
-        that is too small.
+        The StatefulSet may recreate the PVC before the restore does. The original volume would then be too small, and
+        Kubernetes would not bind it even though it is reserved for the PVC.
         """
         volume = self._living.referred(Reference("", "PersistentVolume", "", old_volume))
         capacity = text(volume, "spec", "capacity", "storage")
@@ -157,7 +158,7 @@ class ObstacleSearch:
     def _cautions(self, step: Step, plan: Plan) -> Iterator[str]:
         """Yield the checks that the user must make before the live object is deleted and recreated.
 
-        This needs the user's confirmation in every case in which overwriting the object would.
+        Whenever overwriting an object would need confirmation, recreating it does too.
         """
         if step.stops_replicas:
             yield "check that the replicas added since the backup can be stopped safely"
@@ -181,8 +182,8 @@ class ObstacleSearch:
                 others = (obj for obj in self._living.all(endpoint, "Service") if text(obj, "metadata", "uid") != uid)
                 if taken := Addresses(others).taken(step.stored):
                     return str(taken[0])
-        # A dry run works even though the object exists, because the API server validates it before checking for name,
-        # address and quota conflicts.
+        # The object already exists, but a dry-run create is still useful, because the API server validates the object
+        # before it checks for name, address and quota conflicts.
         answer = self._api.call("POST", endpoint.path(step.identity.namespace) + DRY_RUN, step.body)
         is_taken = any(words in answer.message for words in ("already allocated", "exceeded quota"))
         is_accepted = answer.is_success or answer.reason == "AlreadyExists" or is_taken
@@ -239,10 +240,9 @@ class ObstacleSearch:
 
 
 def hold_outgrown_claims(obstacles: Sequence[Obstacle]) -> None:
-    """Prevent a PVC from being replaced without its StatefulSet if the PVC's original volume has become too small.
+    """Disallow replacing a PVC on its own if its StatefulSet now requests more storage than the original volume has.
 
-    This is the case if the StatefulSet now requests more storage than that volume has. The PVC can then only be
-    replaced together with the StatefulSet, even if the user allowed the PVC to be replaced.
+    Such a PVC can only be replaced together with the StatefulSet, even if the user has allowed the PVC to be replaced.
     """
     others = {obstacle.reference: obstacle for obstacle in obstacles}
     for claim in obstacles:
@@ -269,8 +269,7 @@ def requested_size(identity: Identity, statefulset: JsonObject, claim: Reference
 
 
 def after_removal(obstacle: Obstacle) -> JsonObject | None:
-    """Predict the state of an object that blocks the restore after it has been removed. Return None if the plan should
-    assume that the object no longer exists.
+    """Return a blocking object as the plan should assume it to be after its removal, or None to treat it as deleted.
 
     A PersistentVolume is treated as still existing, because the plan would otherwise conclude that its disk had been
     deleted.

@@ -40,8 +40,10 @@ def absent_objects(objects: Objects, living: Living) -> Iterator[KubernetesObjec
 
 
 def is_missed(obj: KubernetesObject, context: ExportContext) -> bool:
-    """Check whether a deleted object can only be recovered by a restore. Volumes whose disks were deleted with their
-    PVC are excluded, as are objects whose type is unknown or no longer served.
+    """Check whether a deleted object needs to be restored because it will not be recreated automatically.
+
+    The result is False for a volume whose disk was deleted with its PVC, and for an object whose type is unknown or no
+    longer served.
     """
     why = left_out(obj.identity, obj.json, context)
     creator = creator_of(obj.identity, obj.json or {}, why, context)
@@ -49,9 +51,9 @@ def is_missed(obj: KubernetesObject, context: ExportContext) -> bool:
 
 
 def without_leftovers(missing: Sequence[KubernetesObject], ending_namespaces: Set[str]) -> list[KubernetesObject]:
-    """Remove the objects from `missing` that cannot be restored because their namespace was already being deleted.
+    """Return `missing` without the objects whose namespace was already being deleted.
 
-    Such objects can be restored only together with their namespace, so they are kept if the namespace is also in
+    Such objects can only be restored together with their namespace, so they are kept if the namespace is also in
     `missing`.
     """
     lost_earlier = ending_namespaces - {obj.identity.name for obj in missing if obj.identity.kind == "Namespace"}
@@ -74,8 +76,8 @@ def with_commands(
 ) -> OtherLosses:
     """Describe the `missing` objects and the commands that restore them.
 
-    One command restores all ordinary objects. Each object that could grant access gets a separate command, unless the
-    first command already covers it.
+    One command restores all ordinary objects. An object that could grant access, such as a role binding, gets its own
+    command unless the main command already restores it.
     """
     ordinary = [obj for obj in missing if not requires_name(obj.identity) and Reference.to(obj.identity) not in revoked]
     withheld = uncovered(missing, ordinary)

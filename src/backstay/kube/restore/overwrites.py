@@ -11,10 +11,10 @@ from backstay.kube.safe_access import text
 
 
 def mark_later_work(plan: Plan, reach: Reach | None) -> None:
-    """Flag the conflicts in which overwriting the live object would discard changes made after the incident, by setting
-    `is_later_work`.
+    """Set `is_later_work` on the conflicts in which overwriting the live object would discard changes made after the
+    incident.
 
-    `reach` describes the extent of the incident, and is None if no history is available.
+    `reach` describes which objects the incident edited and when it ended. It is None if no history is available.
     """
     conflicts = [step for step in plan.of(Action.CONFLICT) if step.living and step.fields]
     is_open = any(plan.of(Action.CREATE, Action.FINISH)) or any(map(_is_lost, conflicts))
@@ -41,8 +41,8 @@ def _open_conflicts(plan: Plan) -> list[Step]:
 def offered_overwrites(plan: Plan, *, knows_accident: bool) -> list[Step]:
     """Return the conflicting objects that backstay should offer to overwrite to complete the restore.
 
-    Without revision history, there is no way to tell whether an edit was part of the same incident as a deletion. An
-    edited object is then offered only if the user specified it or if nothing was deleted.
+    Without revision history, backstay cannot tell whether an edit and a deletion were part of the same incident. If
+    anything was deleted, it then offers an edited object only if the user specified that object.
     """
     conflicts = _open_conflicts(plan)
     replacements = [step for step in conflicts if is_recreation(step.stored, step.living or {})]
@@ -71,7 +71,7 @@ def _is_same_object(step: Step) -> bool:
 
 
 def _is_lost(step: Step) -> bool:
-    """Check whether the object was recreated and the new object contains no later work to preserve.
+    """Check whether the object has been recreated and the new object can be replaced without losing later changes.
 
     This is assumed if the new object has not been edited since it was created, or if its immutable fields differ from
     the backup.

@@ -81,7 +81,7 @@ class Ownership:
         return direct._replace(kind="Deployment", name=text(above, "name")) if is_deployed else direct
 
     def settle_links(self, step: Step, steps: Mapping[Reference, Step]) -> None:
-        """If an object still exists but its owner or PVC is being restored, plan to update the object's reference to it."""
+        """Plan to relink an object that still exists to its owner or PVC, if that owner or PVC is being restored."""
         if step.action not in (Action.KEEP, Action.LEAVE) or step.left is Left.OF_POD:
             return
         is_adopted = step.identity.group_resource in _ADOPTED and step.creator is not Creator.NOBODY

@@ -67,8 +67,8 @@ class PatchReview:
             return ""
         answer = self._create(endpoint, step.body)
         if not _is_invalid(answer):
-            # Treat an admission denial as a successful validation. The API server was able to decode the object, and
-            # the restore may remove the cause of the denial.
+            # If admission control denied the request, the object still counts as validated, because the API server was
+            # able to decode it. The restore may also remove the cause of the denial.
             step.is_validated = answer.status in (200, 201, 409, 422) or is_denial(answer)
             return self._dropped(step, answer) if answer.is_success and self._served.release < _FIRST_STRICT else ""
         step.is_validated = True

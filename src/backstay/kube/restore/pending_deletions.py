@@ -88,10 +88,10 @@ def _retain_each(api: ApiServer, names: Iterable[str]) -> Iterator[str]:
 
 
 def _with_dependents(api: ApiServer, served: Served, obstacles: Sequence[Obstacle]) -> list[Obstacle]:
-    """Return the blocking objects that may own other objects. Deleting such an object may cause Kubernetes to
-    garbage-collect its dependents.
+    """Return the blocking objects that may own other objects, which Kubernetes could garbage-collect when their owner
+    is deleted.
 
-    If a resource type cannot be listed, assume that every candidate has dependents.
+    If a resource type cannot be listed, every object that was to be checked is assumed to have dependents.
     """
     candidates = [one for one in obstacles if not one.holds_namespace and one.identity.kind not in CONTAINERS]
     if not candidates:
@@ -125,10 +125,10 @@ def _release(api: ApiServer, obstacle: Obstacle, *, has_dependents: bool) -> Non
 
 
 def _without(backend: Backend) -> str:
-    """Return advice for proceeding without an unreachable webhook.
+    """Return advice on how to continue when a webhook is unreachable.
 
-    The webhook's backend should not be started. It is often the controller that handles the finalizer, and that
-    controller's cleanup must not run.
+    The advice is not to start the webhook's backend, because that is often the controller that handles the finalizer,
+    and it would then run its cleanup and delete resources.
     """
     return advice(
         "{} is not responding. Do not start its backend, because the backend might then run the finalizer's cleanup "

@@ -149,8 +149,9 @@ class Planner:
             self._consider(relative)
         while self._referred:
             needed = self._add_needed()
-            # If an owner was added to the plan, restore its other dependents too. Otherwise, the owner would create new
-            # ones in their place. Classes, volumes and CRDs are skipped because they have no such dependents.
+            # If an owner was added to the plan as a dependency, also restore the other objects that it owns, or it
+            # would create new ones in their place. Classes, volumes and CRDs are skipped because they do not own such
+            # objects.
             self._add_dependents(
                 (step for step in needed if step.identity.namespace or not is_of_kubernetes(step.identity.group)),
                 is_dependency=True,
@@ -219,8 +220,8 @@ class Planner:
         living = step.living or {}
         if (step.creator is not Creator.NOBODY and step.action is not Action.OVERWRITE) or step.lacks_only_links:
             return ()
-        # Compare the objects in the same way as during planning, where an existing PVC matches only if it has its
-        # original volume.
+        # Use the same comparison as the planning stage did, so an overwritten PVC matches only if it has its original
+        # volume.
         if step.action is Action.OVERWRITE:
             fields = differences(step.identity, step.stored, living, self.context)
         else:
@@ -279,12 +280,12 @@ class Planner:
                 step.leave_out("it is not selected by -n, -l or --missing-in", self._living.referred(reference))
 
     def _add_needed(self) -> list[Step]:
-        """Add a step to the plan for each dependency that needs attention, and return the new steps. A dependency needs
-        attention in these cases:
+        """Add steps to the plan for the dependencies that may need to be restored, and return the new steps. A
+        dependency is added if:
 
         * It is missing from the cluster.
         * It is a PVC or PersistentVolume that may no longer have its original disk.
-        * It was recreated by an earlier restore, so its own dependencies may still be missing.
+        * An earlier restore recreated it, so its own dependencies may still be missing.
         """
         known = len(self._steps)
         while self._referred:
@@ -294,8 +295,8 @@ class Planner:
             try:
                 living = self._living.read(reference)
             except TypeUnavailable:
-                # Treat the object as missing for now. The unavailable resource type is handled later, by the step that
-                # restores this object.
+                # The resource type is unavailable, so treat the object as missing for now. The problem is handled when
+                # the object's own step is planned.
                 living = None
             if (
                 is_gone(living)
@@ -434,10 +435,10 @@ class Planner:
             self._referred.update((owner, None) for _, owner in step.owners)
 
     def _origin(self, obj: KubernetesObject) -> tuple[Left | None, Creator]:
-        """Return the reason why an export would omit the object, and which component would recreate the object.
+        """Return the reason why `kube export` would omit the object, and the component that would recreate it.
 
-        If the user specified the object by name, there is normally no such reason: the restore writes the object even
-        if a controller would recreate it.
+        An object that the user specified by name is normally treated as if neither applied, so that the restore writes
+        it even if a controller would recreate it.
         """
         if obj.problem is not None and obj.problem.code == "unknown-type":
             return Left.UNKNOWN, Creator.NOBODY
@@ -487,8 +488,8 @@ class Planner:
         return not is_of_kubernetes(identity.group) and is_terminating(self._living.referred(definition_of(identity)))
 
     def _leave(self, step: Step, why: Left, *, may_overwrite: bool) -> None:
-        """Plan the restore of an object that `kube export` would omit. Such an object may be recreated automatically,
-        which is checked either here or after the other objects have been written.
+        """Plan the step for an object that `kube export` would omit, usually because Kubernetes recreates it. Whether
+        it has been recreated is checked either now or after the other objects have been written.
         """
         identity, creator = step.identity, step.creator
         living = step.living = self._living.of(step)
@@ -548,8 +549,8 @@ class Planner:
         return any(is_authored(step.identity, version, self.context) for version in (step.stored, living))
 
     def _why_not_needed(self, step: Step) -> str:
-        """Return the reason why the restore can skip an object, or an empty string if the cluster needs the object.
-        This applies only to objects that an export would omit.
+        """For an object that `kube export` would omit, return the reason why the restore can skip it too, or an empty
+        string if the cluster needs it.
         """
         identity = step.identity
         if step.creator is Creator.NOT_NEEDED:
@@ -566,8 +567,8 @@ class Planner:
         return ""
 
     def _drops_children(self, reference: Reference) -> bool:
-        """Check whether the objects that this owner had in the backup no longer need to be restored for it. `reference`
-        identifies the owner.
+        """Check whether the backed-up dependents of an owner (`reference`) are no longer needed, for example because
+        the owner has changed since the backup or is not being restored.
         """
         if reference not in self._dropped:
             self._dropped[reference] = False  # Set a placeholder, because owner references can form a cycle.
@@ -599,8 +600,10 @@ class Planner:
         return self._is_excluded(reference) and is_gone(self._living.referred(reference))
 
     def _make_body(self, step: Step) -> bool:
-        """Build the step's request body. If the API server does not serve the object's type, and restoring a CRD would
-        not change that, defer or skip the step and return False.
+        """Build the step's request body, and return whether that succeeded.
+
+        If the API server does not serve the object's type, the step is deferred or skipped, unless the type's CRD will
+        be restored.
         """
         identity, made = step.identity, self._body(step)
         endpoint = self._endpoint(identity, made)
@@ -659,7 +662,9 @@ class Planner:
         return is_aggregated and is_gone(self._living.referred(reference))
 
     def _require(self, reference: Reference) -> Step | None:
-        """Add a dependency to the plan and return its step, or None if it is excluded, withheld or not in the source."""
+        """Add a dependency to the plan and return its step. Return None if the dependency is not in the source, is
+        excluded, or is restored only when the user specifies it by name, as with a role binding outside the selection.
+        """
         if reference not in self._steps and (found := self.stored(reference)) is not None:
             self._consider(found, is_dependency=not self._is_selected(found), is_needed=True)
         return self._steps.get(reference)

@@ -1,5 +1,5 @@
-"""Adapt a backed-up object to a live object that was recreated, preserving the values that Kubernetes or Helm has
-assigned since.
+"""When an object has been recreated, adapt its backed-up version so that a restore preserves the values that Kubernetes
+or Helm assigned to the new object.
 """
 
 from collections.abc import Sequence
@@ -80,9 +80,10 @@ def registered_node(stored: JsonObject, living: JsonObject) -> JsonObject:
 
 
 def _annotations_of_people(node: JsonObject) -> JsonObject:
-    """Return the Node annotations that were written with kubectl.
+    """Return the Node annotations that were set with kubectl.
 
-    Other annotations describe the Node's previous registration, such as a tunnel address.
+    The other annotations are omitted because they hold details from when the Node was last registered, such as a tunnel
+    address.
     """
     entries = (
         entry for entry in mappings(node, "metadata", "managedFields") if text(entry, "manager").startswith("kubectl")

@@ -1,8 +1,8 @@
-"""Find the objects outside a selection that selected objects refer to.
+"""Find objects that the user did not select but that a selected object refers to.
 
-The planner already adds the dependencies of built-in kinds and the dependents of any owner. The references in custom
-resources are not declared, so this module recognises them by the Kubernetes API conventions. Examples are a
-`resourceRef` field that contains a `name`, and a field such as `gatewayClassName`.
+The planner already adds the dependencies of built-in kinds and the dependents of any owner. Custom resources do not
+declare which of their fields are references, so this module recognises references by the Kubernetes API naming
+conventions. Examples are a `resourceRef` field that contains a `name`, and a field such as `gatewayClassName`.
 """
 
 from collections.abc import Iterable, Iterator, Sequence

@@ -12,10 +12,10 @@ from backstay.kube.values import Identity
 
 
 class Remedies:
-    """Builds the follow-up commands that a restore suggests.
+    """A builder for the follow-up commands that a restore suggests.
 
-    The user's command is passed in two parts. `restore` has the source, restore point and cluster options, and
-    `selection` has the arguments that select the objects.
+    The suggestions are based on the user's original command, which is passed in two parts. `restore` contains the
+    source, restore point and cluster options, and `selection` contains the arguments that select the objects.
     """
 
     def __init__(self, restore: Command, selection: Command, wanted: Wanted) -> None:
@@ -36,8 +36,8 @@ class Remedies:
         return advice("restore the backed-up version with `{}`", command)
 
     def replacing(self, plan: Plan, overwrites: Sequence[Step]) -> str:
-        """Return the user's command with the `--replace` and `--overwrite` options that would unblock `plan`, or an
-        empty string if none are needed.
+        """Return the user's command, extended with the `--replace` and `--overwrite` options for the existing objects
+        that block the restore. Return an empty string if there are no options to suggest.
         """
         offered = [obstacle for obstacle in plan.obstacles if obstacle.is_offered]
         replaced = dict.fromkeys(self.argument(obstacle.container or obstacle.identity) for obstacle in offered)
@@ -60,8 +60,8 @@ class Remedies:
                 )
 
     def argument(self, identity: Identity) -> str:
-        """Format an object as an argument for the current command, including its namespace only if that differs from
-        the selected namespace.
+        """Format an object's name as a command-line argument. The object's namespace is included only if it differs
+        from the namespace that the user selected.
         """
         return name_of(identity) if identity.namespace == self._wanted.namespace else full_name_of(identity)
 

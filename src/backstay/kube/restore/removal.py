@@ -1,13 +1,17 @@
-"""Remove the blocking objects that the user has allowed to be replaced, after `undo_file` has saved them.
+"""Remove existing objects that block a restore. An object is removed only if the user has allowed it to be replaced and
+`undo_file` has saved it.
 
-* A recreated PVC: retain its volume, reserve the original volume, and delete the PVC and then the pods that use it.
-* A blocking finalizer: orphan the dependents and remove the finalizer.
-* Storage that is in use: retain the data and remove the finalizers. The pods keep running.
-* An immutable field: delete the object without its dependents.
+The method depends on why the object blocks the restore:
 
-Volumes are not deleted and workloads are not scaled. Each request has a precondition on the version that was checked,
-so it cannot affect a replacement object. If the process is killed, the next plan finds either the same blocking object
-or a missing one.
+* If it is a recreated PVC, its current volume is retained and the original volume is reserved. The PVC is then deleted,
+  followed by the pods that use it.
+* If a finalizer blocks its deletion, its dependents are orphaned and the finalizer is removed.
+* If it is storage that is still in use, its data is retained and its finalizers are removed. The pods keep running.
+* If it differs in an immutable field, it is deleted without its dependents.
+
+Volumes are not deleted and workloads are not scaled. Each request is conditional on the object version that was
+checked, so it cannot affect a new object with the same name. If the process is killed, the next restore finds that the
+object either still blocks it or no longer exists.
 """
 
 from collections import Counter
@@ -64,9 +68,11 @@ class Remover:
         raise NotYet(f"{STILL_THERE}; {pending_deletion(found)}", Cause.DELETION)
 
     def renew(self, obstacle: Obstacle, successor: JsonObject) -> bool:
-        """Handle a blocking object that a controller has recreated right after its removal. If the object was removed
-        because of an immutable field and the new object (`successor`) is unchanged from the saved one, treat the new
-        object as the blocking object from now on and return True. The number of renewals is limited.
+        """Decide whether to remove a blocking object again after a controller has immediately recreated it.
+
+        This is allowed a limited number of times, and only if the object was removed because of an immutable field. The
+        new object (`successor`) must also match the copy that was saved before the removal. If so, record the new
+        object as the one to remove and return True.
         """
         self._renewals[obstacle] += 1
         if obstacle.kind is not ObstacleKind.FIXED_FIELD or self._renewals[obstacle] > _TRIES:
@@ -170,8 +176,9 @@ class Remover:
         if kind == "PersistentVolumeClaim" and (volume := text(found, "spec", "volumeName")):
             retain_volume(self._api, volume)
         elif kind in ("PersistentVolume", "VolumeSnapshotContent") and deletes_data(found):
-            # It does not matter whether this patch succeeds. In both cases the object's `resourceVersion` has changed,
-            # so the next write fails and the policy for retaining the data is checked again.
+            # Ignore the result of this patch. Whether it was applied or lost to a concurrent change, the object's
+            # `resourceVersion` is now different. The next write therefore fails, and the retry checks the Retain policy
+            # again.
             patch_version(self._api, obstacle.path, found, {"spec": with_policy_retain(found)["spec"]})
 
     def _remove_finalizers(self, obstacle: Obstacle, found: JsonObject, removed: Sequence[str]) -> None:
@@ -179,7 +186,9 @@ class Remover:
         patch_version(self._api, obstacle.path, found, {"metadata": {"finalizers": kept or None}})
 
     def _send_delete(self, path: str, found: JsonObject, policy: str) -> bool:
-        """Delete the object if it still matches the version `found`. Return False if it has changed or no longer exists."""
+        """Delete the object, provided that it has not changed since it was read as `found`. Return False if it has
+        changed or no longer exists.
+        """
         version = {name: text(found, "metadata", name) for name in ("uid", "resourceVersion")}
         answer = self._api.call("DELETE", path, {"preconditions": version, "propagationPolicy": policy})
         if not answer.is_success and answer.status not in (404, 409):

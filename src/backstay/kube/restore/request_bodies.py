@@ -1,10 +1,10 @@
 """Build the request bodies for a restore.
 
-A body contains the fields that a user would write, plus the following, which an export omits:
+A body contains the fields that a user would write in a manifest. Unlike an exported manifest, it also contains:
 
-* Annotations: the last-applied configuration, workload revisions, and PVC and volume binding details.
-* All finalizers, because a controller that is not running cannot add its finalizer again. This applies only in the
-  original cluster, and not to pods or to objects that were terminating.
+* The annotations for the last-applied configuration, workload revisions, and PVC and volume binding.
+* All finalizers, because a controller that is not running cannot add its finalizer again. Finalizers are restored only
+  in the original cluster, and not for pods or for objects that were terminating.
 * Owner references with the owners' new UIDs, so that cascading deletion still works.
 * `managedFields`, so that a deployment tool's next apply does not conflict.
 """
@@ -75,8 +75,8 @@ def restored_status(identity: Identity, stored: JsonObject, living: JsonObject) 
 
 
 def _for_same_cluster(resource: str, stored: JsonObject, made: JsonObject) -> JsonObject:
-    """Add the object's finalizers, unless it is a pod or was terminating, and a pod's explicit node assignment. These
-    are valid only when restoring to the cluster that the object came from.
+    """Add the fields that are valid only in the object's original cluster: its finalizers and, for a pod, an explicitly
+    set `nodeName`. Finalizers are not added to pods or to objects that were terminating.
     """
     finalizers = mapping(stored, "metadata").get("finalizers")
     if finalizers and resource != "pods" and not is_terminating(stored):
@@ -94,7 +94,7 @@ def _for_same_cluster(resource: str, stored: JsonObject, made: JsonObject) -> Js
 
 
 def replacement(identity: Identity, made: JsonObject, living: JsonObject) -> JsonObject:
-    """Turn the request body for a restored object (`made`) into an update of the object that is now in the cluster
+    """Convert the request body that would create an object (`made`) into a body that updates the live object
     (`living`). The update fails if another client modifies the object in the meantime.
     """
     there = mapping(living, "metadata")
@@ -143,8 +143,8 @@ def missing_parts(wanted: JsonObject, found: JsonObject) -> JsonObject:
 def managers(
     stored: JsonObject, living: JsonObject, uids: Mapping[str, str], *, with_status: bool = False
 ) -> list[JsonObject]:
-    """Return the `managedFields` of `stored` with updated owner UIDs, plus the entries that other managers have added
-    to `living`.
+    """Return the `managedFields` for a restored object. They consist of the backed-up entries, with owner UIDs updated,
+    plus any entries that other field managers have added to the live object.
 
     Entries for the status subresource are restored only if `with_status` is set.
     """
@@ -154,9 +154,8 @@ def managers(
     for old, new in uids.items():
         fields = fields.replace(_owner_key(old), _owner_key(new))
     former: list[JsonObject] = json.loads(fields) or [
-        # The restore marks the object with a `backstay-unfinished` entry in `managedFields`, and removing that entry
-        # requires another one to replace it. Objects from old API servers have no entries of their own, so add a
-        # placeholder.
+        # Objects from old API servers have no `managedFields`, so add a placeholder entry. It is needed because the
+        # restore's temporary `backstay-unfinished` entry can be removed only by replacing it with another entry.
         {
             "manager": MANAGER, "operation": "Update", "apiVersion": living["apiVersion"], "fieldsType": "FieldsV1",
             "fieldsV1": {"f:metadata": {}},

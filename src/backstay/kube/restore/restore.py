@@ -105,8 +105,8 @@ class Restore:
         self._may_work_later = False
 
     def wait_for_namespaces(self) -> None:
-        """Wait until any terminating namespaces that the restore needs have been deleted. Do not wait if they have
-        volumes that must be retained or objects that block the restore.
+        """Wait for terminating namespaces to be deleted, so that the restore can recreate them. The wait is skipped if
+        the restore first has to retain volumes or deal with objects that block it.
 
         Raise `NamespaceEnding` if a namespace is still terminating after the timeout.
         """
@@ -119,11 +119,11 @@ class Restore:
         self._living.forget()
 
     def plan(self, *, takes_all: bool = False) -> Plan:
-        """Build the restore plan. Existing objects can block a restore, and the plan assumes that those which may be
-        replaced have been removed.
+        """Build the restore plan. If the user has allowed a blocking object to be replaced, the plan is built as if
+        that object had already been removed.
 
-        Some replacements and overwrites are normally only suggested to the user. With `takes_all`, they are included in
-        the plan.
+        If `takes_all` is set, the plan also includes the replacements and overwrites that would otherwise only be
+        suggested to the user.
 
         Raise `OtherCluster` if the backup is from a different cluster, `PatchInvalid` if a patch fails, or
         `ApiForbidden` if the user cannot read the objects.
@@ -200,8 +200,9 @@ class Restore:
     def offered_overwrites(self, plan: Plan) -> list[Step]:
         """Return the conflicting objects that the user should be advised to overwrite.
 
-        The result is empty when restoring into a different cluster or a copy of a namespace, because these have their
-        own objects. It is also empty if the user supplied patches, because overwriting would apply them.
+        Overwriting is not suggested in a different cluster or in a copy of a namespace, because the objects there are
+        not the ones that were backed up. Nor is it suggested if the user supplied patches, because an overwrite would
+        apply the patches to the existing objects.
         """
         if self._is_other_cluster or self._wanted.patches or self._wanted.copied_from:
             return []
@@ -260,8 +261,8 @@ class Restore:
             save_replaced(plan, self._objects, self._living, undo_file, LocalDisk())
 
     def abandoned_plan(self) -> Plan:
-        """Return a plan for reporting a restore that could not start. Each missing object that the restore was expected
-        to bring back is marked as failed.
+        """Return the plan to report if the restore could not start. In this plan, every missing object that should have
+        been restored is marked as failed.
         """
         self._living.forget()
         plan = self.plan()
@@ -290,14 +291,14 @@ class Restore:
         deleted = {step.reference for step in plan.of(Action.CREATE)}
         for survivor in (step for step in plan.steps if step.lacks_only_links):
             if not writer.unlink(survivor, deleted) and survivor.creator in (Creator.NOBODY, Creator.HISTORY):
-                # The object is already deleted or Terminating. Recreate it in the first round of writes, before its
-                # owner is restored.
+                # This dependent has been deleted or is Terminating, so it can no longer be relinked. Recreate it in the
+                # first round of writes, before its owner is restored.
                 self._planner.take_over(survivor)
         end_deletions(
             self._api, self._served, plan, wait_seconds=self._wait_seconds, finalizer_seconds=self._finalizer_seconds
         )
-        # A resource type that is unavailable may come back once other objects have been restored. If the plan has no
-        # other writes, that cannot happen, so use a short timeout.
+        # Restoring other objects may make an unavailable resource type available again, so it is normally worth
+        # waiting. If there is nothing else to write, use a short timeout.
         seconds = self._wait_seconds if plan.writing else min(self._wait_seconds, WAIT_SECONDS)
         write([step for step in plan.attempted if not step.lacks_only_links], seconds)
         for step in plan.of(Action.CONFLICT):
@@ -352,12 +353,14 @@ class Restore:
         return without_leftovers(list(filter(is_lost, wanted)), namespaces_being_deleted(self._objects))
 
     def find_other_losses(self, plan: Plan, accident: LostObjects | None, command: Command) -> None:
-        """Find the objects that were lost in the incident and are still missing, but are not part of the plan. Store
-        them in `plan.other_losses`. The search is skipped for a different cluster, a copy of a namespace, a partial
-        snapshot, or a restore with `--missing-in`.
+        """Find the objects that the incident deleted and that are still missing but not part of the plan, and store
+        them in `plan.other_losses`.
 
-        `accident` lists the objects lost in the incident. If it is None, the whole source is searched instead.
+        `accident` lists the objects that the incident deleted. If it is None, the whole source is searched instead.
         `command` is the restore command for the restore point that contains these objects.
+
+        The search is skipped when restoring into a different cluster, into a copy of a namespace, from a partial
+        snapshot or with `--missing-in`.
         """
         wanted, living = self._wanted, self._living
         if self._is_other_cluster or wanted.copied_from or wanted.missing_in is not None or is_excerpt(self._objects):
@@ -404,6 +407,8 @@ class Restore:
 
 
 def _unsettled(plan: Plan) -> set[Step]:
-    """Return the steps that an existing object may be blocking: those with a conflict, and those that failed to restore a PVC."""
+    """Return the restore steps that may be blocked by an existing object. These are the conflicts and the PVCs that
+    failed to restore.
+    """
     claims = (step for step in plan.steps if step.problem and step.identity.kind == "PersistentVolumeClaim")
     return {*plan.of(Action.CONFLICT), *claims}

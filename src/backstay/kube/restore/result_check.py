@@ -1,4 +1,4 @@
-"""Convert the failures and conflicts of a restore into errors with suggested next steps, which determine the exit status."""
+"""Report the failures and conflicts of a restore as errors with suggested next steps. These errors determine the exit status."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -165,8 +165,8 @@ def _require_no_conflicts(plan: Plan, remedies: Remedies, offered: frozenset[Ste
         )
     if fixed := [step for step in others if step.fixed_fields]:
         ways.append(fixed[0].remedy or _by_patching(fixed[0]))
-    # If an object belongs to a Helm release, overwriting just that object is an option only if the user specified it by
-    # name.
+    # For objects that belong to a Helm release, give only the Helm advice. Also suggest overwriting an individual
+    # object if the user specified it by name.
     if plan.helm_advice:
         ways = [*ways, *plan.helm_advice] if conflicts[0].is_named else plan.helm_advice
     for obstacle in [obstacle for obstacle in staying.values() if obstacle.caution][:_MOST_NAMED]:

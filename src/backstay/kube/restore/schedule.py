@@ -71,9 +71,9 @@ class Schedule:
     def _precede_owners(self, step: Step) -> None:
         for owner in self._owners(step):
             is_custom = not is_of_kubernetes(owner.identity.group)
-            # Do not create a webhook before its owner if the owner is a built-in Kubernetes type. The owner is often
-            # the Deployment or role of the webhook's own server. While that server is down, the webhook could reject
-            # the owner.
+            # Dependents are normally created before their owner, but a webhook whose owner is a built-in type is an
+            # exception. Such an owner is often the Deployment or role of the webhook's server. While that server is
+            # down, the webhook could reject the request that creates the owner.
             if is_custom or not _intercepts(step):
                 self._order(step, Task(owner), blocks=is_custom and step.creator is not Creator.HISTORY)
             if owner.may_be_created and step.action is not Action.OVERWRITE:
@@ -140,8 +140,8 @@ class Schedule:
         if step.action is Action.DEFER:
             return _DEFERRED
         if own[0] > CUSTOM and not _intercepts(step) and self._has_custom_ancestor(step):
-            # A custom resource is written after its dependents, but should be written before its Kubernetes operator.
-            # Write the dependents early to make this possible.
+            # Write the dependents of a custom resource early. The custom resource has to wait for them, and it should
+            # be restored before the Kubernetes operator that manages it.
             return CUSTOM, *own
         return own
 
@@ -168,13 +168,13 @@ def requirements(step: Step) -> Iterator[Reference]:
 
 
 def _depends_on(step: Step, used: Step) -> bool:
-    """Check whether the object in `step` has to wait until the object in `used` exists.
+    """Check whether the object in `step` must wait until an object that it uses (`used`) exists.
 
     A StatefulSet waits for its PVCs, because it would otherwise create empty ones. A pod waits for its ServiceAccount,
-    because it would otherwise be rejected.
+    because the pod would otherwise be rejected.
 
-    There is one exception: if a StatefulSet and its PVCs are both being replaced, the new StatefulSet does not wait. If
-    it did, the existing StatefulSet would recreate the PVCs from its template, which may not fit the original volumes.
+    If a StatefulSet and its PVCs are both being replaced, the StatefulSet does not wait. Otherwise, the old StatefulSet
+    would still be running and would recreate the PVCs from its template, which may not match the original volumes.
     """
     obstacles = [each.obstacle.kind for each in (step, used) if each.obstacle is not None]
     if obstacles == [ObstacleKind.FIXED_FIELD, ObstacleKind.NEW_CLAIM]:

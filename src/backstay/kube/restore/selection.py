@@ -29,7 +29,9 @@ class Wanted:
     namespace: str | None = None
     labels: LabelSelector | None = None
     missing_in: Objects | None = None
-    """The cluster's objects at a later point in time. If set, only the objects that no longer exist at that point are restored."""
+    """The cluster's objects at a later point in time (`--missing-in`). If set, only objects that had been deleted by
+    then are restored.
+    """
     overwritten: frozenset[bytes] = frozenset()
     """The etcd keys of the objects given to `--overwrite` as TYPE/NAME. They are restored regardless of the other filters."""
     replaceable: frozenset[Reference] = frozenset()
@@ -42,7 +44,7 @@ class Wanted:
     not_copied: tuple[tuple[KubernetesObject, str], ...] = ()
     """The objects of the original namespace that are not copied, each with the reason."""
     named_types: frozenset[str] = frozenset()
-    """The resource types for which the user selected every object by specifying the type itself. Types that are
+    """The resource types that the user requested by name, thereby selecting all of their objects. Types that are
     selected only through a category such as `all` are not included.
     """
     with_volumes: bool = False
@@ -83,15 +85,15 @@ def choose(objects: Objects, wanted: Wanted) -> Iterator[KubernetesObject]:
 
 
 def dependents(objects: Objects, wanted: Wanted, deleted: Collection[Reference]) -> Iterator[KubernetesObject]:
-    """Yield the objects that Kubernetes directly or indirectly deletes or orphans along with the `deleted` objects.
-    Objects that `wanted` already selects, excludes, or filters out with `missing_in` may be omitted.
+    """Yield the objects that Kubernetes deletes or orphans, directly or indirectly, when the objects in `deleted` are
+    deleted. The result may omit objects that the user's selection (`wanted`) already includes or rules out.
 
-    The owners of an undecodable object are unknown, so it is treated as a dependent of any custom resource that could
-    own it.
+    If an object cannot be decoded, its owners are unknown. It is then treated as a dependent of any custom resource
+    that could own it.
     """
     if not (wanted.resources or wanted.labels):
-        # Without a type or label filter, everything in the selected namespace or cluster is already selected. Search
-        # only for the dependents of objects outside that selection.
+        # Without a type or label filter, the user has selected the whole namespace or cluster, including the dependents
+        # in it. Only the deleted objects outside that scope need to be searched for dependents.
         deleted = [reference for reference in deleted if wanted.namespace not in (None, reference.namespace)]
     if not deleted:
         return

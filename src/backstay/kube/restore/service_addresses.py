@@ -80,8 +80,8 @@ def _by_field(obj: JsonObject) -> dict[str, set[str]]:
 
 
 def with_assigned_addresses(stored: JsonObject, living: JsonObject) -> JsonObject:
-    """Return the saved Service (`stored`) with the automatically assigned addresses of the live Service (`living`). The
-    live addresses are kept because clients now use them.
+    """Return the backed-up Service with its automatically assigned addresses replaced by the live Service's, because
+    clients now use the live addresses.
     """
     requested = requested_addresses(stored)
     spec = dict(mapping(stored, "spec"))

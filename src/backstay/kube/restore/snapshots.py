@@ -1,11 +1,11 @@
 """Choose the VolumeSnapshotContent that reconnects a restored VolumeSnapshot to its original data.
 
-The choice depends on what exists in the cluster:
+The choice depends on the original VolumeSnapshotContent:
 
-* A pre-provisioned content is released from the deleted snapshot and reused.
-* A content that the controller created is left unchanged, and a second content with the same snapshot handle is
-  created.
-* If there is no content, it is restored from the source.
+* If it was pre-provisioned, it is unbound from the deleted snapshot and reused.
+* If the snapshot controller created it, it is left unchanged, and a second VolumeSnapshotContent is created with the
+  same snapshot handle.
+* If it no longer exists, it is restored from the source.
 """
 
 from collections.abc import Callable
@@ -29,7 +29,9 @@ NOT_RETAINED = "its deletionPolicy is Delete, so the storage snapshot is deleted
 
 
 class Binding(NamedTuple):
-    """The name of the VolumeSnapshotContent to bind a snapshot to (`content`), or the reason there is none (`why`)."""
+    """The VolumeSnapshotContent that was chosen for a restored snapshot. `content` is its name. If none is available,
+    `why` gives the reason.
+    """
 
     content: str = ""
     why: str = ""

@@ -25,8 +25,8 @@ from backstay.kube.values import JsonObject
 
 
 class StepPatches:
-    """The patches for one restore plan. Objects that the user specified by name or asked to overwrite (`named`) are
-    patched even if they already exist.
+    """The user's patches for one restore plan. Existing objects are normally left unpatched. `named` lists the
+    exceptions: the objects that the user specified by name or asked to overwrite.
     """
 
     def __init__(
@@ -41,8 +41,8 @@ class StepPatches:
         )
 
     def apply(self, step: Step) -> None:
-        """Replace the step's object with its patched version. Raise `PatchInvalid` if a patch cannot be applied, unless
-        the object already exists and would not be patched anyway.
+        """Apply the user's patches to the object in `step`. Raise `PatchInvalid` if a patch fails. The failure is
+        ignored for an existing object that would be left unpatched anyway.
         """
         try:
             self._apply_patches(step)
@@ -52,16 +52,17 @@ class StepPatches:
             _take_off(step)
 
     def preview(self, step: Step) -> None:
-        """Apply the user's patches to a temporary step that is not part of the restore plan. An invalid patch is
-        ignored here, because the plan's own step for the same object reports it.
+        """Apply the user's patches to a temporary step that is not part of the restore plan. Invalid patches are
+        ignored here, because they are reported when the actual plan is built.
         """
         with suppress(errors.PatchInvalid):
             if (patched := self._patcher.preview(step.identity, step.stored)) is not step.stored:
                 step.stored, step.unpatched = self._objects.with_defaults(step.identity, patched), step.stored
 
     def spare(self, step: Step, living: JsonObject | None) -> bool:
-        """Cancel the patches for an object that already exists in its unpatched form, unless the user specified the
-        object by name or asked to overwrite it. Return True if the step was changed.
+        """Remove the patches from a step if the object already exists without them, so that it is left as it is.
+        Objects that the user specified by name or asked to overwrite are still patched. Return True if the patches were
+        removed.
         """
         if not (step.is_patched and self._is_spared(step, living)):
             return False

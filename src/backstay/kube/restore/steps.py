@@ -26,8 +26,8 @@ class Action(Enum):
 
     CREATE = "create"
     FINISH = "finish"
-    """The object exists but is incomplete. An earlier restore was interrupted, another client recreated the object
-    without some fields, or it must be relinked to its owner or PVC.
+    """The object exists but must be completed. This happens if an earlier restore was interrupted, if another client
+    recreated the object without some fields, or if the object must be relinked to its owner or PVC.
     """
     OVERWRITE = "overwrite"
     CONFLICT = "conflict"
@@ -37,8 +37,8 @@ class Action(Enum):
     LEAVE = "leave"
     """The object is not written, because a controller recreates it, it is not needed, or it cannot be restored."""
     DEFER = "defer"
-    """The API server cannot currently read objects of this type. The object is therefore handled after the other
-    writes, and is created then if it is missing.
+    """The object is postponed because the API server cannot currently read objects of its type. After the other writes,
+    the restore creates the object if it is missing.
     """
 
     @property
@@ -159,14 +159,18 @@ class Step:
     body: JsonObject = field(default_factory=dict)
     """The request body to send to the API server, without owner references."""
     owners: tuple[tuple[JsonObject, Reference], ...] = ()
-    """The owner references to restore, each as stored in the source and paired with a reference to the owner."""
+    """The owner references to restore. Each entry pairs the backed-up `ownerReferences` item with a `Reference` that
+    identifies the owner.
+    """
     former_uids: tuple[Reference, ...] = ()
-    """The objects that this object still refers to by their old UID, although they get a new UID when they are restored."""
+    """The restored objects whose old UIDs appear in this object. Restoring gives them new UIDs, so these references
+    will be stale.
+    """
     living: JsonObject | None = None
     fields: tuple[FieldChange, ...] = ()
     fixed_fields: tuple[FieldChange, ...] = ()
-    """The differences that an update cannot revert. If the object is being overwritten, these differences are excluded
-    from `fields`.
+    """The differences from the backup that an update cannot revert, such as changes to immutable fields. If the object
+    is being overwritten, they are not repeated in `fields`.
     """
     refusal: str = ""
     """The reason the API server would reject the entire update."""
@@ -198,8 +202,8 @@ class Step:
     is_declined: bool = False
     """Whether the user reviewed this conflict and chose not to overwrite the object."""
     with_old_addresses: JsonObject | None = None
-    """The unmodified Service from the source. Set only if `stored` has been updated with the addresses that Kubernetes
-    assigned to the Service later.
+    """The Service as it was backed up, with its original addresses. Set only if the addresses in `stored` have been
+    replaced with newer ones that Kubernetes assigned.
     """
     is_named: bool = False
     """Whether the user specified this object by name, as an argument or with `--overwrite`."""
@@ -208,8 +212,8 @@ class Step:
     is_withheld: bool = False
     """Whether the object is not restored because it could grant access or intercept requests."""
     is_confined: bool = False
-    """Whether the restore removed the object's default-class markers or aggregation labels. This prevents it from
-    affecting objects that the user did not select.
+    """Whether the restore removed the markers that make this object a default class, or its role aggregation labels.
+    They are removed so that the object does not affect objects that the user did not select.
     """
     is_unseen: bool = False
     """Whether the restore could not determine if the object exists in the cluster."""
@@ -228,23 +232,23 @@ class Step:
     obstacle: Obstacle | None = None
     """The live object with the same name that is removed just before this object is created."""
     volume: str = ""
-    """The volume to which the PVC must be bound. Otherwise, the prediction in `fate` about the PVC's data does not apply."""
+    """The volume to which the PVC must be bound for its data to be as predicted in `fate`."""
     unretained: str = ""
-    """The PersistentVolume or VolumeSnapshotContent (as TYPE/NAME) in the original cluster that shares this object's
-    data and could delete it. Set only if its reclaim or deletion policy in the backup would delete the data.
+    """The PersistentVolume or VolumeSnapshotContent (as TYPE/NAME) through which the original cluster could delete this
+    object's data. Set only if its backed-up reclaim or deletion policy does not retain the data.
     """
 
     def leave_out(self, why: str, living: JsonObject | None) -> None:
-        """Mark the object as skipped, whether or not it exists in the cluster. `living` is the object as it is in the
-        cluster, or an empty mapping if it cannot be read.
+        """Mark the object as skipped, whether or not it exists in the cluster. `living` is the live object, or an empty
+        mapping if the live object cannot be read.
         """
         self.action, self.why, self.is_expected, self.living = Action.LEAVE, why, False, living
         self.was_missing, self.is_unseen = is_gone(living), living == {}
 
     @property
     def was_deleted(self) -> bool:
-        """Whether the object from the backup may have been deleted from the cluster. This is also true if a new object
-        with the same name has taken its place.
+        """Whether the backed-up object may have been deleted from the cluster, even if a new object with the same name
+        exists now.
         """
         uid = text(self.living, "metadata", "uid")
         return self.was_missing or self.action is Action.DEFER or uid not in ("", text(self.stored, "metadata", "uid"))
@@ -355,11 +359,10 @@ class Lack(NamedTuple):
     why: str
     remedy: str
     is_revoked: bool = False
-    """Whether the dependency is a role binding that is deliberately not restored, because it was deleted before the
-    incident.
+    """Whether the missing dependency is a role binding that the restore skips on purpose.
 
-    Such a binding is among the selected objects, and it grants permissions to the ServiceAccount of a restored
-    workload.
+    The binding is among the selected objects and grants permissions to a restored workload's ServiceAccount, but it had
+    already been deleted before the incident.
     """
 
 
@@ -456,8 +459,8 @@ class Plan:
 
     @property
     def unretained(self) -> list[str]:
-        """The PersistentVolumes and VolumeSnapshotContents whose policy in the original cluster is not Retain. The
-        original cluster could therefore delete data that this cluster takes over.
+        """The PersistentVolumes and VolumeSnapshotContents whose data this cluster takes over, but which the original
+        cluster could still delete because their policy there is not Retain.
         """
         taking = (step for step in self.steps if step.action is not Action.LEAVE)
         return sorted({step.unretained for step in taking} - {""})

@@ -1,7 +1,7 @@
 """Plan the restore of storage objects: PVCs, PersistentVolumes, VolumeSnapshots and VolumeSnapshotContents.
 
-These objects are restored only in a form that either reconnects them to their original data or makes clear that they do
-not have it.
+A restored storage object must not appear to have its original data when it does not. The restore therefore either
+reconnects the object to that data or makes clear that the data is missing.
 """
 
 from collections.abc import Callable, Container, Iterator, Set
@@ -109,8 +109,8 @@ class StorageSteps:
             )
 
     def require_retention(self, step: Step) -> None:
-        """Raise `PatchInvalid` if a patch would remove an object's Retain policy. `keep_retained` leaves that policy in
-        place so that Kubernetes does not delete the object's data.
+        """Raise `PatchInvalid` if a patch would remove an object's Retain policy, because Kubernetes could then delete
+        the object's data. See also `keep_retained`.
         """
         if step.is_patched and self._would_end_retention(step):
             raise errors.PatchInvalid(
@@ -130,8 +130,8 @@ class StorageSteps:
         return not is_terminating(living) or (resource == _VOLUMES and is_same_disk(step.stored, living))
 
     def may_lack_old_disk(self, reference: Reference, living: JsonObject | None) -> bool:
-        """Check whether an existing PVC or PersistentVolume may refer to a different disk than it did in the backup, or
-        to none. If so, the restore plan needs a step for it.
+        """Check whether an existing PVC or PersistentVolume may no longer refer to the disk that it used in the backup.
+        If so, it must be included in the restore plan.
         """
         is_storage = not reference.group and reference.kind in ("PersistentVolume", "PersistentVolumeClaim")
         if not (is_storage and living) or (found := self._stored(reference)) is None or found.json is None:
@@ -162,11 +162,10 @@ class StorageSteps:
         return None if is_withheld or self._is_excluded(name) else self._stored(_volume(name))
 
     def needs_of_claim(self, claim: Step) -> Iterator[Reference]:
-        """Yield the object that a PVC depends on. This is its volume or, if the PVC will get a new volume, its data
-        source.
+        """Yield the object that a PVC depends on: its volume or, if the PVC will get a new volume, its data source.
 
-        An existing PVC may differ from the backup only in that it is not yet bound to its original volume. Its step is
-        then changed to bind the PVC, so that the difference is not reported as a conflict.
+        This also handles an existing PVC that matches the backup but is not yet bound to its original volume. The plan
+        is changed to bind that PVC instead of reporting a conflict.
         """
         old, present = text(claim.body, "spec", "volumeName"), text(claim.living, "spec", "volumeName")
         is_unbound = not present or text(claim.living, "status", "phase") == "Pending"
@@ -312,8 +311,8 @@ class StorageSteps:
             return self._living.find(endpoint, "PersistentVolume", "", name) if endpoint is not None else None
         except errors.ApiForbidden:
             if self._is_other_cluster and not self._wanted.with_volumes:
-                # The PVC check (`Claims`) is not permitted to list the volumes either, so it will report that the
-                # state of the data is unknown.
+                # Ignore the missing permission. The PVC check (`Claims`) cannot list volumes either, and will report
+                # that the state of the data is unknown.
                 return None
             raise
 

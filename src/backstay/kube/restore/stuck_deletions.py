@@ -23,8 +23,8 @@ _BOUND_TO = {
         "VolumeSnapshot",
     ),
 }
-"""The object that each protection finalizer waits for. An entry contains the spec field that refers to the object, and
-the object's group and kind.
+"""A mapping from each protection finalizer to the bound object whose deletion it waits for. That object is described by
+the spec field that refers to it, its API group and its kind.
 """
 _DEEPEST_OWNER = 5
 

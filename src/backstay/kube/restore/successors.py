@@ -1,4 +1,6 @@
-"""Check whether controllers have recreated the objects that the restore left to them, under the same or new names."""
+"""Check whether controllers have recreated the objects that the restore skipped because they are controller-managed.
+The new objects may have different names.
+"""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -73,9 +75,10 @@ def _workload_uid(pod: JsonObject, living: Living) -> str:
 
 
 def _wanted(workload: JsonObject | None, before: int) -> int:
-    """Return the number of pods to expect for a workload, capped at the number in the backup (`before`).
+    """Return the number of pods that a workload should have after the restore: its desired count, capped at the number
+    of pods in the backup (`before`).
 
-    The backup may contain more pods because of a rollout in progress or nodes that have since been removed.
+    The backup may contain more pods than desired, because a rollout was in progress or nodes have since been removed.
     """
     kind, spec, status = text(workload, "kind"), mapping(workload, "spec"), mapping(workload, "status")
     wanted = spec.get("replicas")

@@ -63,8 +63,8 @@ class Verification:
         """
         max_wait = min(wait_seconds, WAIT_SECONDS)
         if not self._plan.writing or any(step.problem for step in self._plan.attempted):
-            # Use the short timeout if nothing was written, or if a write has failed and the restore has already waited
-            # for it.
+            # Use the short timeout if nothing was written. Also use it if a write has failed, because the restore has
+            # already waited for that write.
             wait_seconds = max_wait
         watched = [step for step in self._plan.steps if step.is_expected and not step.problem]
         looked_at, fewest = watched, len(watched)
@@ -97,8 +97,8 @@ class Verification:
             seconds = min(2 * seconds, _LONGEST_PAUSE_SECONDS)
 
     def _check(self, steps: Sequence[Step]) -> tuple[list[Step], list[Step]]:
-        """Check the result of each restore step once. Return two lists: all steps that have a problem, and the steps
-        among them whose object is missing and can be created.
+        """Check each restored object once. Return two lists: the steps that have a problem, and the subset of these
+        whose object is missing and can be created by the restore.
         """
         self._living.forget()
         missing = []
@@ -110,8 +110,8 @@ class Verification:
                 step.problem, step.cause = failure.why, Cause.OUTAGE
         if self._has_linked:
             self._has_linked = False
-            # Reload the objects, because pods are counted through the owner references of their ReplicaSets, which may
-            # have just changed.
+            # Owner references have just been changed, so reload the objects. A workload's pods are counted by following
+            # the owner references of its ReplicaSets.
             self._living.forget()
         by_type: dict[str, list[Step]] = {}
         for step in steps:

@@ -51,7 +51,8 @@ def reserve_volume(api: ApiServer, name: str, claim: Identity) -> bool:
 
 
 def patch_version(api: ApiServer, path: str, version: JsonObject, patch: JsonObject) -> bool:
-    """Apply a merge patch if the object still has the `resourceVersion` of `version`.
+    """Apply a merge patch, provided that the object has not changed since it was read. `version` is the object as it
+    was read.
 
     Return False if the object has changed or no longer exists, and raise `WriteFailure` for other errors.
     """

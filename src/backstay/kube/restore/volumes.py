@@ -83,10 +83,11 @@ Find = Callable[[str], JsonObject | None]
 
 
 class Volumes:
-    """A lookup of PersistentVolumes by name in the target cluster (`living`) and in the source (`stored`).
+    """Access to the PersistentVolumes in the target cluster and in the source.
 
-    `list_living` returns all volumes in the cluster, or None if the user is not allowed to list them. `named` and
-    `excluded` identify the volumes that the user specified or excluded.
+    `living` looks up a volume by name in the cluster, and `stored` does so in the source. `list_living` returns all
+    volumes in the cluster, or None if the user is not allowed to list them. `named` and `excluded` identify the volumes
+    that the user specified or excluded.
     """
 
     def __init__(

@@ -16,10 +16,10 @@ from backstay.kube.values import Identity, KubernetesObject
 
 
 class WithheldAccess:
-    """The objects that are left out of a restore because they could grant access that the user did not request.
+    """The objects that a restore skips because they could grant access that the user did not request.
 
-    `revoked` contains the objects that were deleted just before the incident, and `named` contains the objects that the
-    user specified.
+    `revoked` contains the access-granting objects that were deleted just before the incident. `named` contains the
+    objects that the user specified by name.
     """
 
     def __init__(
@@ -57,11 +57,10 @@ class WithheldAccess:
         return False
 
     def justified(self, step: Step, needed: Iterable[Reference]) -> Iterable[Reference]:
-        """Return the dependencies that the object in `step` justifies restoring.
+        """Return the dependencies in `needed` that may be restored for the object in `step`.
 
-        An object that grants access may have been deleted on purpose just before the incident. If such an object is
-        selected for the restore, it counts as a dependency only of objects that were lost, not of objects that survived
-        the incident.
+        A selected object that grants access may have been deleted on purpose just before the incident. It is restored
+        as a dependency only if the object that needs it was lost too, and not if that object survived.
         """
         if step.was_missing or text(step.living, "metadata", "uid") != text(step.stored, "metadata", "uid"):
             return needed

@@ -35,7 +35,9 @@ _DIRECTORIES = {
 
 
 class Field(NamedTuple):
-    """A protobuf field as a particular Kubernetes release prints it. For a map, `type` is the value type."""
+    """A protobuf field, with the rules by which a particular Kubernetes release converts it to JSON. For a map, `type`
+    is the value type.
+    """
 
     number: int
     json: str
@@ -47,7 +49,9 @@ class Field(NamedTuple):
     omits_zero: bool
     is_inline: bool
     is_known: bool
-    """Whether the field exists in the release. If it does not, it is printed only when the stored object contains it."""
+    """Whether the field exists in this Kubernetes release. If not, the field appears in the JSON only when the stored
+    object contains it.
+    """
 
 
 class Message(NamedTuple):

@@ -25,9 +25,9 @@ _MODULE = "backstay.lab.cluster.supervisor"
 
 @dataclass(frozen=True, slots=True)
 class Supervisor:
-    """A running lab supervisor. `room` identifies the lab's network namespace.
+    """A running lab supervisor process. `room` is the ID of the lab's network namespace.
 
-    If the kernel did not allow the namespace to be created, `room` is empty and `refused` gives the reason.
+    If the kernel refused to create the namespace, `room` is empty and `refused` gives the reason.
     """
 
     pid: int
@@ -47,10 +47,10 @@ def find_supervisor(lab_dir: LabDirectory) -> Supervisor | None:
 
 
 def start_supervisor(lab_dir: LabDirectory, *, is_owned: bool, is_isolated: bool = True) -> Supervisor:
-    """Start the supervisor and join its Linux namespaces, or raise `LabFailed`.
+    """Start the lab's supervisor process and join its Linux namespaces. Raises `LabFailed` on failure.
 
-    If `is_owned` is set, the supervisor exits when this process does. If `is_isolated` is false, it stays in this
-    process's namespaces.
+    If `is_owned` is set, the supervisor exits when the current process does. If `is_isolated` is false, the supervisor
+    runs in the current namespaces instead of creating new ones.
     """
     before = read_supervisor(lab_dir)
     is_inside = before is not None and bool(before["room"]) and before["room"] == linux_namespaces.room_of()
@@ -84,8 +84,8 @@ def start_supervisor(lab_dir: LabDirectory, *, is_owned: bool, is_isolated: bool
 
 
 _OWNED: list[subprocess.Popen[bytes]] = []
-"""The supervisor processes that this process started. An owned supervisor exits when its standard input is closed, so
-these references keep the pipes open.
+"""The supervisor processes that this process has started. The references keep their standard input open, because a
+supervisor started with `is_owned` exits when that pipe is closed.
 """
 
 

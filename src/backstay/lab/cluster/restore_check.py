@@ -97,8 +97,8 @@ def why_no_answer(scene: Scene) -> str:
 
 
 def why_not_state_of(scene: Scene, truth: Mapping[str, str], name: str) -> str:
-    """Describe how etcd's data differs from the expected data `truth`, which the message calls `name`. Returns an empty
-    string if they match. Keys that expire are ignored.
+    """Describe how etcd's data differs from the expected data (`truth`), or return an empty string if it matches.
+    `name` is how the message refers to the expected data. Keys that expire are ignored.
     """
     values = scene.values
     if values is None:

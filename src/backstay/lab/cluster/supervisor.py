@@ -32,8 +32,8 @@ from backstay.runtime.child_processes import python_command
 
 FILE = "supervisor.json"
 OPEN_DOOR = "open-door"
-"""The name of a file that contains one line for each second in which the API server was running while the lab's
-`watched_key` existed.
+"""The name of the file that records when the API server was running while the lab's forbidden etcd key (`watched_key`)
+existed. It gets one line per second.
 """
 BEAT_SECONDS = 1.0
 WARNING_SECONDS = 300.0

@@ -67,8 +67,8 @@ def room_of() -> str:
 
 
 def enter(pid: int, room: str) -> bool:
-    """Join the Linux namespaces of process `pid`, and return whether this succeeded. `room` is the ID of that process's
-    network namespace; if the current process is already in it, there is nothing to do.
+    """Join the Linux namespaces of process `pid`, and return True on success. `room` is the ID of that process's
+    network namespace, and is used to detect that the current process has already joined.
     """
     if room == room_of():
         return True

@@ -31,8 +31,10 @@ class Event:
 
 @dataclass(slots=True)
 class Attempt:
-    """The state of one attempt at a lab. Timestamps are Unix times. `began` is moved forward after each pause, so the
-    elapsed time is the current time minus `began`.
+    """The state of one attempt at a lab. Timestamps are Unix times.
+
+    When a paused attempt is resumed, its start time (`began`) is advanced by the length of the pause, so that the pause
+    does not count as elapsed time.
     """
 
     lab: str
@@ -51,7 +53,9 @@ class Attempt:
     """
     checks: int = 0
     held: int = 0
-    """The highest number of success conditions met so far. `held_since` is the time at which this number was reached."""
+    """The highest number of success conditions that the learner has met so far. `held_since` records when this number
+    was first reached.
+    """
     held_since: float = 0.0
     checks_since: int = 0
     was_offered_help: bool = False
@@ -76,8 +80,8 @@ class Attempt:
             self.began, self.is_running, self.slept = now - self.spent, True, 0.0
 
     def skip_sleep(self, slept: float) -> bool:
-        """Subtract the time that the machine has spent suspended since the last call from the attempt's elapsed time.
-        Returns True if the machine was suspended.
+        """Exclude the time for which the machine was suspended from the attempt's elapsed time. `slept` is the total
+        suspended time so far. Returns True if it has increased since the last call.
         """
         missed = slept - self.slept
         if missed > 0:

@@ -34,7 +34,7 @@ def main(program: str, arguments: list[str]) -> int:
     environment = {name: text for name, text in os.environ.items() if name != "PYTHONPATH"}
     environment |= known["python"] if known["programs"][program][0] == known["interpreter"] else {}
     environment["ETCD_UNSUPPORTED_ARCH"] = os.uname().machine
-    # `backstay lab` terminates all processes that have the lab's marker, so it must not have the marker itself.
+    # Do not mark `backstay lab` itself as a lab process, because it terminates all marked processes.
     if arguments[:1] != ["lab"]:
         environment[process_marks.PROCESS] = known["mark"]
     try:

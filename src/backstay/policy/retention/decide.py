@@ -63,18 +63,19 @@ _SAFEGUARDS = {
 }
 _MOST_WORDS = 3
 _ALSO_FOR_EXTRA = (WITHIN, BEFORE_WINDOW, LINEAGE)
-"""The reasons for keeping a backup that also apply to extra (unscheduled) backups. Part of the change archive may be
-based on an extra backup, or it may contain the latest data of its backup chain.
+"""The retention reasons that also apply to extra (unscheduled) backups. An extra backup may be needed because part of
+the change archive builds on it, or because it is the latest backup in its chain.
 """
 
 
 @dataclass(frozen=True, slots=True)
 class Kept:
-    """The IDs of backups that must be retained because they have a hold, are pinned by a restore or have not been
-    compared with a later backup (`uncompared`).
+    """The IDs of the backups that are protected regardless of the retention rules. A backup is protected if it has a
+    hold (`held`), is in use by a restore (`pinned`) or has not yet been checked for data loss against a later backup
+    (`uncompared`).
 
-    `copied` contains the IDs of backups that are stored completely in another repository, or is None if that is not
-    required for deletion.
+    If backups must be copied to another repository before they can be deleted, `copied` lists the ones that have been
+    copied completely. Otherwise, it is None.
     """
 
     held: Collection[str] = ()
@@ -107,16 +108,16 @@ class Decision:
 
 
 def fading_points(decision: Decision) -> tuple[Point, ...]:
-    """Return the retained backups whose revision history can be discarded. These backups are older than
-    `Policy.all_within`, and their history is not required by a hold, a restore or another protection.
+    """Return the retained backups whose revision history can be discarded. History is kept for recent backups (see
+    `Policy.all_within`) and for protected backups, such as those that have a hold or are in use by a restore.
     """
     with_history = {WITHIN, HELD, PINNED, FUTURE, NOT_COPIED, UNCOMPARED, EXTRA}
     return tuple(point for point in decision.keep if not with_history & set(decision.reasons[point.id]))
 
 
 def short_reasons(reasons: Collection[str], policy: Policy) -> list[str]:
-    """Summarise the main reasons why a backup is retained, in a few words each. A safeguard that only acts as a
-    fallback is listed only if nothing else retains the backup.
+    """Summarise the main reasons why a backup is retained, in a few words each. A secondary reason from `_SAFEGUARDS`,
+    such as "recent" or "oldest", is listed only if there is no other.
     """
     words = [word for reason, word in _PROTECTIONS.items() if reason in reasons]
     if MINIMUM_POINTS in reasons:
@@ -160,8 +161,8 @@ def decide(points: Iterable[Point], now: datetime, policy: Policy, kept: Kept | 
         if extra:
             _decide_extra(past, extra, times, policy, reasons)
     for name in kept.uncompared:
-        # A backup is kept until it has been checked for data loss against a later one. Do not list that reason for a
-        # recent backup, because the later one may not exist yet.
+        # A backup is kept until it has been compared with a later one to detect data loss. Omit this reason for recent
+        # backups, which are kept anyway and may not have a later backup yet.
         if name in reasons and WITHIN not in reasons[name]:
             reasons[name].append(UNCOMPARED)
     if kept.copied is not None:
@@ -241,8 +242,8 @@ def _decide_cluster(
         keep_newest([point for point in own if times[point.id] <= anchor - policy.minimum_span], MINIMUM_SPAN)
         if _is_filling([times[point.id] for point in own], anchor, policy):
             keep(own[0], OLDEST)
-    # Apply the rules to each lineage (chain of backups) separately. Otherwise, one lineage could make the backups of
-    # another expire by falsely claiming to be its continuation.
+    # Apply the rules to each chain of backups (lineage) separately. Otherwise, a chain that falsely claims to continue
+    # another could make that other chain's backups expire.
     every = [times[point.id] for point in past]
     for own in lineages.values():
         for name, reason in kept_by_rules({point.id: times[point.id] for point in own}, every, policy):
@@ -250,11 +251,12 @@ def _decide_cluster(
 
 
 def kept_by_rules(own: Mapping[str, datetime], every: Sequence[datetime], policy: Policy) -> Iterator[tuple[str, str]]:
-    """Yield the name of each backup that a duration-based or count-based retention rule keeps, together with the
-    reason.
+    """Yield the name of each backup that a retention rule keeps, together with the reason. Both duration-based and
+    count-based rules are applied.
 
-    `own` maps the names of the backups under consideration to their times, oldest first. `every` contains the times of
-    all of the cluster's backups. These times determine where the retention windows end and which periods are counted.
+    `own` maps the backups to evaluate to their times, oldest first. `every` contains the times of all of the cluster's
+    backups. Retention windows are measured back from the newest of these times, and count-based rules count the periods
+    in which they fall.
     """
     anchor = max(every)
     for rule in policy.rules:

@@ -30,8 +30,8 @@ def _ends(time: datetime, newest: datetime, reasons: Sequence[str], policy: Poli
         yield time + policy.lineage_grace
     if OLDEST in reasons and not policy.counts:
         yield time + policy.window
-    # A rule keeps one backup per period. The expiry can be predicted only once that period has ended, because until
-    # then a later backup may take this backup's place.
+    # A rule keeps only the last backup of each period. Predict an expiry only if the backup's period has ended, because
+    # until then a later backup may be kept instead.
     for rule in policy.rules:
         is_final = rule.every.bucket(time, policy.zone) < rule.every.bucket(newest, policy.zone)
         if is_final and rule.reason in reasons:

@@ -16,8 +16,8 @@ NextBackup = Callable[[datetime], datetime]
 """A function that returns the time of the first scheduled backup after the given time."""
 
 _EXACT_BACKUPS = 200
-"""The number of future backups to simulate individually. Beyond this number, one backup per day is simulated, which can
-only make the predicted expiry later.
+"""The number of future backups that the expiry forecast simulates at their exact scheduled times. After that, it
+simulates only one backup per day, which can make the predicted expiry later but not earlier.
 """
 _ALMOST_A_DAY = timedelta(hours=22)
 _MARGIN = timedelta(days=62)

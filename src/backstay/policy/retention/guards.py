@@ -49,9 +49,9 @@ def guards_of(
     * `promise`: the retention periods of the current policy.
     * `before`: the retention periods of the previous policy, or None if there was none.
     * `fading`: the backups that will lose their revision history.
-    * `verified_enough`: the verification level that a cluster's newest backup must have reached before the cluster
-      loses any backups or history.
-    * `extra`: backups that do not supersede other backups, and so do not count as the newest.
+    * `verified_enough`: the verification level that a cluster's newest backup must have reached before any of the
+      cluster's backups or history are deleted.
+    * `extra`: the extra (unscheduled) backups, which are normally ignored when looking for the newest backup.
     """
     drop = decision.drop
     found = []
@@ -61,7 +61,8 @@ def guards_of(
         found.append(Guard.HISTORY_REDUCED)
     if len(drop) > LARGEST_SHARE * len(decision.points):
         found.append(Guard.MANY_POINTS)
-    # Also check the signed timestamp, so that a storage service with a slow clock cannot make today's backups look old.
+    # Also check the timestamp that the backup host signed. The corrected time depends on the storage service's clock,
+    # which could make today's backups look old if it runs behind.
     if any(max(decision.times[point.id], point.signed) > now - YOUNG for point in (*drop, *fading)):
         found.append(Guard.YOUNG_POINTS)
     past = grouped((point for point in decision.points if decision.times[point.id] <= now), lambda point: point.cluster)

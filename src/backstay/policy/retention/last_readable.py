@@ -13,8 +13,8 @@ def last_readable(backups: Mapping[str, Assessment]) -> set[str]:
     """Return the IDs of the backups that must be retained because later backups are unreadable or incomplete. `backups`
     must be ordered oldest first.
 
-    Some backups between the last readable backup and an unreadable one may not have been checked. These are also
-    retained, because any of them may be the last backup that has the encryption key.
+    Unchecked backups between the last readable backup and an unreadable one are also retained, because any of them may
+    be the last backup that contains the required encryption key.
     """
     staying, has_failed = _last_complete(backups), False
     for name, assessment in reversed(list(backups.items())):

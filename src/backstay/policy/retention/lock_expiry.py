@@ -12,10 +12,10 @@ from backstay.policy.retention.policy import Policy
 MARGIN = timedelta(days=2)
 LOG_LOCK = timedelta(days=2)
 HOLD_LOCK = timedelta(days=45)
-"""How long the object lock for a retention hold lasts.
+"""The duration of the object lock on a backup that has a retention hold.
 
-A run renews the lock only if a quarter of this time has passed, so as little as three quarters may be left after a run.
-That must be longer than the interval between monthly runs, so that the lock is renewed in time.
+The lock is renewed only after a quarter of this time has passed, so a run may leave it with just three quarters
+remaining. That remainder must exceed a month, so that the lock does not expire even if backstay runs only monthly.
 """
 
 
@@ -31,10 +31,12 @@ def lock_until(kind: str, committed: datetime, policy: Policy) -> datetime:
 def renewed_lock(
     locked: datetime | None, now: datetime, length: timedelta, end: datetime | None = None
 ) -> datetime | None:
-    """Return the new expiry time for an object lock, or None if the current expiry time `locked` is late enough.
+    """Return the time to which an object lock should be extended, or None if its current expiry time (`locked`) is late
+    enough.
 
-    This is for objects that must stay locked until `end` or until the operator no longer needs them. An object lock
-    cannot be shortened, so it is set for only `length` at a time. It is renewed once a quarter of that time has passed.
+    This is for objects that must stay locked until `end` or until the operator no longer needs them. Because an object
+    lock cannot be shortened, it is set to expire at most `length` from now, and is extended again once a quarter of
+    that time has passed.
     """
     until = min(filter(None, (now + length, end))).replace(microsecond=0)
     return until if locked is None or locked < min(until, now + 0.75 * length) else None

@@ -1,12 +1,12 @@
-"""The input to retention decisions: backups, their corrected timestamps and groups of related lineages (chains of
-backups).
+"""The input to retention decisions: backups, their corrected timestamps and groups of related backup chains (lineages).
 
 The clock of the host that took a backup can be wrong, so the backup's signed timestamp is corrected in two steps:
-* It is capped at five minutes after the storage service's timestamp.
-* If it is earlier than the previous backup's time, it is raised to that time.
 
-If a few backups are dated later than many of the backups that follow them, those few are treated as misdated. The
-second step does not raise the following backups to their times.
+1. It is capped at five minutes after the storage service's timestamp.
+2. If it is earlier than the previous backup's time, it is moved forward to that time.
+
+If a few backups are followed by many with earlier timestamps, the clock is assumed to have been ahead for those few.
+They are ignored in the second step, so that they do not move all of the later backups forward.
 
 A backup that is dated in the future is retained and does not make other backups appear old.
 """
@@ -46,18 +46,18 @@ class Point:
 
     @property
     def may_displace(self) -> bool:
-        """Whether this backup can cause older backups to expire. Two kinds of backup cannot:
+        """Whether this backup can cause older backups to expire.
 
-        * A replacement for a lost backup, because any host with write access can claim that its backup is a
-          replacement.
-        * A stale backup, because its data may be older than its timestamp suggests.
+        A backup that a repair created to replace a lost one cannot, because any host with write access could falsely
+        label a backup as such a replacement. A stale backup cannot either, because its data may be older than its
+        timestamp suggests.
         """
         return not (self.replaces_in or self.assessment.is_stale)
 
     @property
     def history(self) -> str:
-        """The chain of backups (lineage) that this backup's data belongs to. If a repair created this backup to replace
-        a lost one, this is the lost backup's lineage.
+        """The chain of backups (lineage) that this backup's data belongs to. This is normally the backup's own chain.
+        For a backup that a repair created to replace a lost one, it is the lost backup's chain.
         """
         return self.replaces_in or self.lineage
 
@@ -70,8 +70,8 @@ class Point:
 def corrected_times(points: Iterable[Point]) -> Mapping[str, datetime]:
     """Return the timestamp of each backup, corrected for clock errors and keyed by backup ID.
 
-    A backup that is dated before an earlier backup in the same chain (lineage) is moved forward to that backup's time.
-    Backups that are known to have been dated by a clock that was ahead do not move later backups forward.
+    Within a chain of backups (lineage), time should not go backwards, so a backup that is dated before a predecessor
+    gets that predecessor's time. Predecessors whose timestamps came from a clock that was ahead are ignored.
     """
     times: dict[str, datetime] = {}
     ordered = sorted(points, key=lambda backup: (backup.lineage, backup.sequence))
@@ -117,8 +117,8 @@ def grouped(points: Iterable[Point], of: Callable[[Point], str]) -> Mapping[str,
 
 
 def families(points: Sequence[Point]) -> list[set[str]]:
-    """Group the chains of backups (lineages) into continuous histories. A chain can continue an earlier one, its
-    parent. Each group consists of a chain that nothing continues, plus all of its ancestors.
+    """Group the chains of backups (lineages) into continuous histories. A chain can continue an earlier chain, which is
+    called its parent. Each group consists of the last chain of a history and all of its ancestors.
 
     If two chains have the same parent, they form two groups that both contain the parent. The retention rules therefore
     keep both branches.

@@ -97,10 +97,11 @@ class Policy:
     """A retention policy.
 
     All backups newer than `all_within` are kept with their revision history, and the newest backup before that period
-    is also kept. Older backups that are retained can be restored only at their own revision.
+    is also kept. Older backups lose their history, so they can be restored only as of the time they were taken.
 
-    The remaining limits are minimums. One backup is kept that is at least `minimum_span` older than the newest. The
-    newest backup of each chain of backups (lineage) is kept for at least `lineage_grace`.
+    The other limits guarantee a minimum regardless of the rules. The policy keeps one backup that is at least
+    `minimum_span` older than the newest. It also keeps the last backup of each chain of backups (lineage) for at least
+    `lineage_grace`.
     """
 
     rules: tuple[Rule, ...]

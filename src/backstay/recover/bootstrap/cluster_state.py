@@ -1,6 +1,8 @@
-"""Pure functions that prepare the input for the cluster health assessment from the information gathered before a
-bootstrap. Information about members on other hosts comes from `--seen` options and from the members that are still
-running.
+"""Pure functions that describe the state of the cluster before a bootstrap, in the form that the cluster health
+assessment expects.
+
+Members on other hosts are described by querying them if they are running, and from the summaries that the operator
+passes with `--seen`.
 """
 
 from dataclasses import replace

@@ -1,11 +1,12 @@
 """Checks that the operator and the other hosts have agreed to a recovery. The operator sees the plan before anything is
 changed.
 
-By typing the cluster name, the operator accepts that newer writes will be lost and that the cluster's running members
-will be left out of the new cluster. This applies only to the cluster that this host's member belongs to.
+The operator agrees by typing the cluster name. This accepts that newer writes will be lost and that running members
+will be left out of the new cluster. The confirmation covers only the cluster that this host's member belongs to.
 
-The other hosts agree by voting for the host that bootstraps the new cluster, which prevents two hosts from both doing
-so. The operator's confirmation does not replace these votes. `first_member` decides which votes are required.
+The other hosts must also agree, even if the operator has confirmed, so that two hosts cannot both bootstrap a new
+cluster. A host agrees by going on standby for this host, which counts as a vote. `first_member` decides which votes are
+required.
 """
 
 from datetime import UTC, datetime
@@ -35,8 +36,8 @@ def wants_name(facts: RecoverFacts) -> bool:
 
 def replaces_served_data(facts: RecoverFacts) -> bool:
     """Check whether the operator must confirm, by typing a member's name, before the data of this host's member is replaced."""
-    # The host has a different CA, which shows that the cluster was reinstalled after the backup. The new cluster is
-    # unused.
+    # No confirmation is needed for a reinstalled host, which is recognised by its different CA. Its new cluster has not
+    # been used.
     if facts.is_reinstalled:
         return False
     state = state_of(facts)
@@ -58,8 +59,8 @@ def refuse_unasked(facts: RecoverFacts, cluster_name: str, gone: tuple[str, ...]
             refuse_healthy(facts, cluster_name)
         _refuse_running(facts)
         if (problem := objection_to(facts)) is not None:
-            # The conflicting data may belong to the host that was chosen to create the new cluster. If this host must
-            # wait for that host, report that instead of the conflict.
+            # Check first whether this host has agreed to wait for another host to create the new cluster. That is the
+            # more relevant error, because the conflicting data may belong to that host.
             refuse_bound(facts.voter, facts.votes, gone, facts.now)
             raise problem
     # At this point, either the user has confirmed the cluster name or no members are running.
@@ -70,8 +71,8 @@ def refuse_unasked(facts: RecoverFacts, cluster_name: str, gone: tuple[str, ...]
 def refuse_living_majority(facts: RecoverFacts) -> None:
     """Raise `ClusterHealthy` if other members are serving requests.
 
-    The error normally suggests joining their cluster. If that cluster has never been written to but the recovery source
-    has, it suggests stopping those members instead.
+    The error normally suggests joining their cluster. If their cluster is empty but the recovery source contains data,
+    it suggests stopping those members instead.
     """
     serving = [member for member in facts.running if member.serves]
     if not serving:
@@ -174,7 +175,9 @@ def _refuse_second_founder(facts: RecoverFacts, gone: set[str]) -> None:
 
 
 def _why_not_counted(facts: RecoverFacts, vote: Vote) -> str:
-    """Explain why another host's `--seen` line does not count as agreement that this host may create the new cluster."""
+    """Explain why another host's status line, passed with `--seen`, does not count as its consent for this host to
+    create the new cluster.
+    """
     if vote.has_founded:
         return f"{vote.host} already belongs to a cluster that is newer than this host's data"
     if vote.founder not in ("", facts.voter.name):
@@ -271,15 +274,15 @@ def objection_to(facts: RecoverFacts) -> BackstayError | None:
 def _newer_member(state: ClusterState, request: Request) -> MemberState | None:
     """Return the member whose data is newer than the recovery source, if any.
 
-    Missing members are ignored here. They are handled by `_refuse_running` and by the hosts' votes on which host
-    creates the new cluster.
+    Missing members are ignored here. Other checks cover them: `_refuse_running`, and the rule that the other hosts must
+    agree before this host creates the new cluster.
     """
     match verdict := verdicts.if_missing_are_gone(decide(state, request)):
         case verdicts.Bootstrap(newer=newer):
             return newer
         case verdicts.Stranger():
-            # Proceed, because the recovery replaces only this host's data, and the summaries passed with `--seen` do
-            # not include the other hosts' member lists.
+            # Another host appears to belong to a different cluster. Proceed anyway, because the recovery replaces only
+            # this host's data, and the `--seen` summaries do not include the other hosts' member lists.
             return None
         case verdicts.Finish() | verdicts.Repair() | verdicts.Reconnect() | verdicts.Refusing() | verdicts.Healthy():
             return None  # The local checks have already detected these cases.

@@ -98,16 +98,17 @@ class RecoverOptions:
     """Whether the chosen source has passed a restore test with the same etcd version as `program`."""
     keeps_leases: bool = False
     confirmed_age: timedelta | None = None
-    """How old the data to restore was when the operator confirmed the multi-host recovery plan. The handling of etcd
-    leases is based on this age, so it does not change if the recovery is resumed days later.
+    """The age of the recovery source when the operator confirmed the multi-host recovery plan. This age determines
+    which etcd leases are dropped. It is recorded so that the same leases are dropped if the recovery is resumed days
+    later.
     """
     is_stopped_first: bool = False
-    """Whether the plan is only a preview for `recover --hosts`. Before that command creates the actual plan, it stops
-    etcd on this host and on the other hosts that have reported their state (`seen`).
+    """Whether the plan should assume that etcd has been stopped on this host and on the hosts in `seen`. This is set
+    when `recover --hosts` previews a plan, because it stops these hosts before it creates the final plan.
     """
     accounted_for: tuple[str, ...] = ()
-    """The peer URLs of the hosts that `recover --hosts` is going to stop. They are used when that command previews a
-    plan, and come from `ClusterPlan.accounted_for`.
+    """The peer URLs of the hosts that `recover --hosts` is going to stop, taken from `ClusterPlan.accounted_for`. A
+    preview of the plan treats these hosts as already stopped.
     """
     former_members: frozenset[str] = frozenset()
     """The names of the members that are recorded in this host's backups but have since left the cluster."""
@@ -122,12 +123,12 @@ class RecoverFacts(HostFacts):
     """Information about a recoverable host and a verified recovery source. `running` lists the other members that are
     still running.
 
-    `adopts_log` is true if the source includes a member's WAL. The new cluster then also keeps the entries that are not
-    marked as committed, as a newly elected leader would. `last_entry` is the last of these entries.
+    `adopts_log` is true if the source includes a member's WAL. As a newly elected leader would, the new cluster then
+    also keeps the WAL entries that are not marked as committed, up to `last_entry`.
 
-    Only one host may bootstrap the new cluster, so the hosts elect it: each host that goes on standby casts a vote (see
-    `first_member`). `voter` is this host, `votes` contains the other hosts' votes, and `now` is the Unix time used to
-    expire them.
+    Only one host may bootstrap the new cluster. The other hosts consent by going on standby for that host, which counts
+    as a vote (see `first_member`). `voter` describes this host's own vote, and `votes` contains the other hosts' votes.
+    `now` is the current Unix time, used to check whether a vote has expired.
     """
 
     choice: SourceChoice
@@ -146,8 +147,8 @@ class RecoverFacts(HostFacts):
     """The hosts whose committed data differs from the recovery source at the same revision."""
     agreeing: tuple[str, ...] = ()
     own_data: Survivor | None = None
-    """A summary of this host's data, in the format that `--seen` accepts. It is set only when recovering from a backup,
-    and only if the user has passed the summaries of other hosts with `--seen`.
+    """A summary of this host's data, in the same format as the summaries of other hosts that are passed with `--seen`.
+    It is set only if the source is a backup and `--seen` was used.
     """
     served_revision: int = 0
     """The highest revision that clients may have seen, based on the information available on this host."""
@@ -230,7 +231,9 @@ def gather_facts(
 
 
 class _Agreement(NamedTuple):
-    """The names of the members reported with `--seen`, split by whether their hash matches the data being restored."""
+    """The result of comparing the other members' hashes, passed with `--seen`, with the data being restored. Both
+    fields contain member names.
+    """
 
     agreeing: tuple[str, ...] = ()
     disagreeing: tuple[str, ...] = ()
@@ -261,8 +264,8 @@ def _examine_source(
             choice = choice_of(local, store, examined, why_not_all(local, why_incomplete, own))
         if not compares_hashes:
             return choice, _Agreement()
-        # Skip members whose WAL has already been found to match the source. That result takes precedence, because the
-        # hashes also differ if a database contains corrupt values.
+        # Do not compare hashes for members whose WAL is already known to match the source. The WAL comparison is more
+        # reliable, because corrupt values in a database also change its hash.
         unproven = [other for other in options.seen if other.name not in choice.elsewhere.agreeing]
         answers = {other.name: agrees(other, store) for other in unproven}
     return choice, _Agreement(
@@ -335,8 +338,10 @@ def refuse_in_use(found: HostFacts, host: Host, clock: Clock) -> None:
 
 
 def _refuse_serving(found: HostFacts, host: Host, clock: Clock, choice: SourceChoice) -> None:
-    """Raise an error, normally `ClusterHealthy`, if this host's etcd is or may be serving requests, unless it is a
-    single member with an active alarm. Used when recovering from the host's own data directory.
+    """Prevent a recovery from this host's own data directory if its etcd is or may be serving requests. The error is
+    normally `ClusterHealthy`.
+
+    A single-member cluster with an active alarm may still be recovered, because the recovery clears the alarm.
     """
     health = _health(found.etcd, found.data_directory, clock)
     if isinstance(health, Unknown):
@@ -379,8 +384,8 @@ def _refuse_serving(found: HostFacts, host: Host, clock: Clock, choice: SourceCh
 def _refuse_running(found: HostFacts, host: Host, clock: Clock, choice: SourceChoice | None) -> None:
     """Raise an error if etcd is running on the directory to recover from, because etcd may still write to its WAL.
 
-    There is one exception, which applies if the data has already been read without a lock (`choice` is given). A
-    single-member etcd that is not serving requests or has an active alarm is then allowed, because the recovery stops
+    If the data has already been read without locking it, the caller passes the result as `choice`. In that case, a
+    single-member etcd is tolerated if it is not serving requests or has an active alarm, because the recovery will stop
     it first.
     """
     database = found.data_directory / "member" / "snap" / "db"
@@ -453,8 +458,8 @@ def _health(etcd: Installation, data_directory: Path, clock: Clock) -> Maybe[End
 
 
 def _running(old: OldCluster, etcd: Installation, clock: Clock) -> tuple[MemberState, ...]:
-    """Return the other members that are running. If they form a majority, wait for them to elect a leader, because then
-    no data has been lost.
+    """Return the other members that are running. If they form a majority, the cluster can recover without losing data,
+    so first give them time to elect a leader.
     """
     running: tuple[MemberState, ...] = ()
     for _ in poll(clock, timeout=ELECTION_SECONDS):

@@ -35,11 +35,11 @@ def refuse_later_writes(work: Work[RecoverPlan]) -> None:
 
 
 def _has_outgrown_restore(work: Work[RecoverPlan]) -> bool:
-    """Check whether the member has accepted more writes since its data was restored, meaning that its revision is now
-    higher than the restored revision. This is used when the recovery source is the member's own data directory.
+    """Check whether the old member has accepted new writes since the recovery restored a copy of its data. This is used
+    when the recovery source is the member's own data directory.
 
-    A lower revision does not count, because it means that the source has been removed. The restored data may then be
-    the only remaining copy, and a rollback would delete it.
+    Only a higher revision counts as a change. A lower revision means that the source has been removed, so the restored
+    copy may be the only one left and must not be deleted by a rollback.
     """
     plan = work.plan
     restored = work.journal.result("restore")
@@ -52,9 +52,9 @@ def _has_outgrown_restore(work: Work[RecoverPlan]) -> bool:
 
 
 def _has_unseen_data(plan: RecoverPlan) -> bool:
-    """Check whether the member has user data that the recovery plan did not account for, because its revision differs
-    from the one recorded in the plan. This check is used when the recovery restores from a source outside the member's
-    data directory.
+    """Check whether the member has user data that the recovery plan did not account for. This is detected by comparing
+    its revision with the one recorded in the plan. Used when the recovery source is not the member's own data
+    directory.
     """
     if plan.old_position is None:
         return False

@@ -1,12 +1,15 @@
 """Writes the new cluster's data directory next to the old one, and calculates the responses that etcd should give when
 started on it.
 
-A file or directory source is restored by the `restore` step. A backup that has not been read yet is restored by `build`
-before the journal is created, and the step only moves the result into place. As a result, `--resume` does not need a
-repository or a private key, and a corrupt backup does not leave anything to roll back.
+When the data is restored depends on the source:
 
-`build` can run while the operator is reviewing the plan. In that case it also restores a source file that is not
-expected to change; `--resume` restores such a file again.
+* A local file or directory is restored by the plan's `restore` step.
+* A backup that has not been read yet is restored earlier, by `build`, before the recovery journal is created. The
+  `restore` step then only moves the result into place. As a result, `--resume` does not need a repository or a private
+  key, and a corrupt backup does not leave anything to roll back.
+
+`build` can run while the operator is reviewing the plan. In that case, it also restores a local file early if the file
+is not expected to change. A resumed recovery restores that file again.
 """
 
 import json

@@ -58,8 +58,8 @@ class OldCluster:
     log_owner: Metadata = NO_LOG.owner
     """The member ID and cluster ID recorded in this host's WAL."""
     unlisted: tuple[Member, ...] = ()
-    """Hosts that are waiting to join this host but are not known to be cluster members. They do not count in the vote
-    on which host starts the new cluster.
+    """Hosts that are waiting to join this host but are not known to be cluster members. They are not counted when
+    deciding whether enough hosts have agreed that this host may start the new cluster.
     """
 
     @property
@@ -119,8 +119,8 @@ def find_old_cluster(
         *(survivor.log.owner.node_id for survivor in seen),
     }
     clusters = [log.cluster_id, *(survivor.log.owner.cluster_id for survivor in seen), _usual_cluster_id(known)]
-    # etcd created a new cluster here, so the local WAL belongs to that cluster instead of the old one. Try its cluster
-    # ID last.
+    # If this host lost its data and etcd created a new cluster, the local WAL has the new cluster's ID instead of the
+    # old one's. Use that ID only as a last resort.
     if was_emptied:
         clusters = [*clusters[1:], clusters[0]]
     cluster_id = next((candidate for candidate in clusters if candidate), None)
@@ -137,13 +137,13 @@ def with_remembered(
     etcd: Installation,
     clock: Clock,
 ) -> OldCluster:
-    """Return the old cluster's membership, extended with members that are known only from backups (`remembered`).
+    """Return the old cluster's membership, extended with members that only other backups list (`remembered`).
 
-    These members may have joined after the recovery source was saved, so once a disk has been wiped, backups may be the
-    only record of them. Such a member is added in two cases:
+    A member that joined after the recovery source was saved is not listed in that source. Once this host's disk has
+    been wiped, other backups may be the only record of it. Such a member is added if either of the following is true:
 
     * It is running and still belongs to the cluster.
-    * It was reported with `--seen`, and `old` has no other members.
+    * The operator reported it with `--seen`, and no other members are known.
     """
     listed = (old.own, *old.others)
     forgotten = [member for member in _once_each([*listed, *remembered]) if member not in listed]
@@ -171,14 +171,14 @@ def with_remembered(
 
 
 def still_belongs(lists: Collection[str], own: str, present: Collection[str], *, is_alone: bool) -> bool:
-    """Check whether another member, which is known only from a backup, belongs to the same cluster as this host's
-    member, `own`. `lists` is the member list that the other member reports.
+    """Check whether a running member that is known only from a backup still belongs to this host's cluster. `lists` is
+    the member list that it reports, and `own` is the name of this host's member.
 
-    Normally, it belongs to the cluster if its member list includes `own`.
+    Normally, the member belongs to the cluster if its list includes this host.
 
-    After all disks have been wiped, however, each host may create its own cluster, which other hosts may then join. If
-    `own` is alone in its cluster, the other member is therefore also accepted if it lists only current members
-    (`present`). Former members are not in `present`, because their hosts may have been repurposed.
+    After all disks have been wiped, however, the hosts may have formed several separate clusters. If this host is alone
+    in its cluster, it is therefore enough that the list contains only current members of the original cluster
+    (`present`). Former members do not count, because their hosts may have been repurposed.
     """
     return own in lists or (is_alone and bool(lists) and set(lists) <= set(present))
 
@@ -289,11 +289,10 @@ def known_members(
 ) -> tuple[Member, ...]:
     """Return the cluster's members, including this host's.
 
-    The current member list, `present`, is used unless it is empty. Otherwise, the members are taken from the recovery
+    The current member list (`present`) is used if it is available. Otherwise, the members are taken from the recovery
     source (`source_members`) and etcd's manifest.
 
-    If `present` or `source_members` has only one entry, that entry is assumed to be this host's own member and is
-    ignored.
+    A current or backed-up member list with a single entry is assumed to describe only this host, so it adds no members.
     """
     return _several(present) if present else _once_each([*_several(source_members), *_named_members(etcd)])
 

@@ -82,21 +82,21 @@ class RecoverPlan(new_host.InstallingPlan):
 
     * `program`: the etcd binary that verifies the restored directory, or None for offline verification.
     * `source`: the display name of the recovery source. `sources` describes it and the next best candidates.
-    * `snapshot`: the source's file or directory on this host. A fetched source is in `staging`, which is removed at the
-      end.
-    * `rolled_with`: a data directory whose WAL is replayed on top of the file `snapshot`, if any.
-    * `snapshot_log`: the WAL directory of `rolled_with`, or of `snapshot` if that is a data directory with a separate
-      WAL.
-    * `why_incomplete`: empty only if no acknowledged write is lost. `why_others_unknown` is the part of the reason that
-      concerns other members and sources.
+    * `snapshot`: the source's file or directory on this host. A downloaded source is kept in `staging`, which is
+      removed at the end.
+    * `rolled_with`: a data directory whose WAL is replayed on top of the snapshot file, if any.
+    * `snapshot_log`: the location of the WAL to replay. It belongs to `rolled_with`, or to `snapshot` if that is a data
+      directory with a separate WAL.
+    * `why_incomplete`: the reason why acknowledged writes may be lost. It is empty only if none are lost.
+      `why_others_unknown` is the part of the reason that concerns other members and sources.
     * `files`: the files to install on a new host.
     * `founder`, `old_member`: the new and previous IDs of this host's member.
-    * `fenced`, `fence_cluster`: the IDs of the old members that can never serve again, and the ID of their cluster.
-    * `join_url`: the address at which the hosts in `others` reach the founding member.
+    * `fenced`, `fence_cluster`: the IDs of the old members that are permanently shut out, and the ID of their cluster.
+    * `join_url`: the address at which the other hosts (`others`) reach this host to join the new cluster.
     * `addresses`: all addresses at which another host's etcd could respond. The recovery stops if one responds before
       the data directories are swapped.
-    * `given_up`: the members that were running when the user confirmed the cluster name. A response from one of these
-      does not stop the recovery.
+    * `given_up`: the running members that the operator agreed to abandon by confirming the cluster name. A response
+      from one of these does not stop the recovery.
     """
 
     snapshot: Path
@@ -134,12 +134,12 @@ class RecoverPlan(new_host.InstallingPlan):
     continued_backups: tuple[str, ...] = ()
     given_up_backups: tuple[str, ...] = ()
     counted_keys: int | None = None
-    """The number of restored etcd keys that the mass deletion check takes into account. This field and the two above
-    are copied to the `RecoveryRecord`.
+    """The number of restored etcd keys, counted in the same way as in the check for mass deletions. This field,
+    `continued_backups` and `given_up_backups` are copied to the `RecoveryRecord`.
     """
     is_built: bool = False
-    """Whether `snapshot` refers to a data directory that has already been restored. `new_data.build` writes that
-    directory before the recovery journal is created.
+    """Whether the source has already been restored, in which case `snapshot` is the resulting data directory.
+    `new_data.build` does this before the recovery journal is created.
     """
     is_timed_by_drill: bool = False
     drilled_sha256: str = ""
@@ -159,8 +159,8 @@ class RecoverPlan(new_host.InstallingPlan):
     old_position: DataPosition | None = None
     """The last WAL entry and the revision of the data that the recovery will replace.
 
-    This is None if etcd is still serving user data. That data can keep changing, and by confirming the plan the
-    operator also accepts the loss of any further writes.
+    This is None if etcd is still serving user data, because both values can then keep changing. By confirming such a
+    plan, the operator also accepts the loss of any further writes.
     """
     pki: PkiAction = PkiAction.NONE
     is_reinstalled: bool = False
@@ -332,8 +332,8 @@ def _age(choice: SourceChoice, now: datetime) -> timedelta | None:
 
 
 def _rows(choice: SourceChoice, why_others_unknown: str) -> tuple[SourceRow, ...]:
-    """Return the candidate sources, each with an estimate of how much data would be lost. The loss is measured from
-    this member's last write. If other members may have newer writes, the estimates are omitted.
+    """Return the candidate sources, each with an estimate of how much data a recovery from it would lose. The estimates
+    are relative to this member's last write, so they are omitted if other members may have newer writes.
     """
     if why_others_unknown:
         return tuple(replace(row, lost_seconds=None, lost_revisions=None) for row in choice.rows)
@@ -547,8 +547,8 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, option
                 "replace the cluster's data, you must confirm by typing the name of this host's etcd member"
             )
         )
-    # If another host has newer or conflicting data, show that as a notice. Passing --cluster-name in advance overrides
-    # the error, so the operator might not see it otherwise.
+    # Add a notice if another host has newer or conflicting data. This is normally an error, but the operator would not
+    # see the error if --cluster-name was passed in advance.
     if is_by_hand and (objection := objection_to(facts)) is not None:
         notices.append(objection.what)
     if facts.is_database_removed and not facts.etcd.start_command:

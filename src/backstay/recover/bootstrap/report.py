@@ -71,7 +71,9 @@ class RecoverReport:
     """The entries of `notes` that do not require any action."""
     pki: PkiAction = PkiAction.NONE
     omissions: tuple[str, ...] = ()
-    """The parts of the backed-up control plane that were not restored, and any address that must be redirected."""
+    """Notices about the parts of the backed-up control plane that were not restored, and about any address that the
+    operator must redirect.
+    """
 
 
 @dataclass(frozen=True, slots=True)

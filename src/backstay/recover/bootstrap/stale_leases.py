@@ -26,11 +26,11 @@ could have expired since the source was saved.
 
 
 def longest_stale_ttl(source: SourceFacts, age: timedelta | None, *, is_complete: bool) -> int:
-    """Return the TTL up to which a recovery drops leases, or 0 if it drops none. A lease is dropped if it probably
-    represents a lock, or if it could have expired since the source was saved. No leases are dropped if `is_complete` is
-    set.
+    """Return the longest TTL of the leases that a recovery drops, or 0 if it drops none.
 
-    `age` is the age of the source, or None if unknown.
+    A lease is dropped if it probably represents a lock, or if it could have expired since the source was saved. `age`
+    is the age of the source, or None if unknown. No leases are dropped if the source contains every write
+    (`is_complete`).
     """
     if is_complete:
         return 0

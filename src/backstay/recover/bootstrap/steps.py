@@ -54,9 +54,9 @@ def prove(work: Work[RecoverPlan]) -> Result:
 def exchange(work: Work[RecoverPlan]) -> Result:
     """Swap in the restored data directory.
 
-    Raises `MembersRunning` if etcd responds on another host of the old cluster that the plan has not given up, because
-    that host may have restarted or bootstrapped the cluster in the meantime. Raises `RecoveryOvertaken` if this host's
-    old data has received writes that the plan did not account for.
+    Raises `MembersRunning` if etcd responds on another host of the old cluster, because that host may have restarted or
+    bootstrapped the cluster in the meantime. Members that the operator has agreed to abandon are not checked. Raises
+    `RecoveryOvertaken` if this host's old data has received writes that the plan did not account for.
     """
     plan = work.plan
     work.progress.begin("querying the other hosts", None)
@@ -105,9 +105,9 @@ def guard_manifest(work: Work[RecoverPlan]) -> Result:
 def start_etcd(work: Work[RecoverPlan]) -> Result:
     """Start the production etcd on the restored directory and verify its responses.
 
-    If an isolated test etcd has just passed the HashKV comparison on this directory, the comparison is not repeated.
-    Checking the keys at the bumped revision is then enough to show that the production etcd uses the same data. A
-    resumed recovery always repeats the comparison, because the directory may have changed in the meantime.
+    The HashKV comparison is skipped if an isolated test etcd has just passed it on the same data. To show that the
+    production etcd uses this data, it is then enough to check the keys at the bumped revision. A resumed recovery
+    always compares HashKV, because the directory may have changed in the meantime.
     """
     component = work.plan.component(ETCD)
     if component is not None:
@@ -165,15 +165,16 @@ def _remove_leftovers(work: Work[RecoverPlan]) -> None:
     """
     plan = work.plan
     targets = [directory for directory in (plan.data_target, plan.log_target) if directory is not None]
-    # Early backstay releases wrote to NAME.part first, so remove that too. NAME contains this plan's ID, so the
-    # directory cannot belong to another process.
+    # Also remove NAME.part, the temporary directory that early backstay releases wrote to. This is safe because NAME
+    # contains this plan's ID, so the directory cannot belong to another process.
     leftovers = [
         verify.quarantine_directory(plan),
         *(directory.with_name(f"{directory.name}.part") for directory in targets),
     ]
     etcd = plan.component(ETCD)
-    # etcd may have run on the restored data even if the journal does not record the directory swap as finished. systemd
-    # starts etcd if the host reboots at that point, and the operator may have started etcd manually.
+    # Keep the restored data if etcd may have run on it. This is possible even if the journal does not record the
+    # directory swap as finished: systemd may have started etcd after a reboot, or the operator may have started it
+    # manually.
     may_be_used = (
         etcd is not None
         and etcd.supervisor in (Supervisor.UNIT, Supervisor.K0S, Supervisor.PERSON)

@@ -32,7 +32,7 @@ from backstay.verdict.state import NO_ENTRY, Data, EntryId, MemberState, RaftLog
 WHOLE, DAMAGED, NONE, IN_USE = "whole", "damaged", "none", "in-use"
 RUNNING, STOPPED, STANDING_BY = "running", "stopped", "standing-by"
 RECOVERING = "recovering"
-"""The state of a standby host that has already started to bootstrap a cluster itself and could still finish doing so."""
+"""The state of a host that is on standby but has an unfinished bootstrap of its own, which it could still complete."""
 BOUND = "bound"
 """The state of a standby host that has agreed to let a specific host bootstrap the new cluster."""
 
@@ -66,7 +66,7 @@ NO_LOG = LogEnd(Metadata(MemberId(0), ClusterId(0)), NO_ENTRY)
 @dataclass(frozen=True, slots=True)
 class Survivor:
     """A summary of the etcd member on one host. If the member's data is intact (`data` is `whole`), then `revision`,
-    `hash` and `compact_revision` describe the state after its committed entries.
+    `hash` and `compact_revision` describe that data with all committed WAL entries applied.
     """
 
     name: str
@@ -80,11 +80,13 @@ class Survivor:
     at: str = ""
     """The time of the vote, in the same format as a recovery plan ID."""
     has_whole_log: bool = False
-    """Whether the WAL is known to be complete. It is checked only if the member's data is corrupt or, in a remote
-    inspection, in use by a running etcd that has stored writes.
+    """Whether the WAL is known to be complete. This is checked in only two cases: if the member's data is corrupt, and
+    if a remote inspection finds a running etcd that has stored writes.
     """
     lacks_preallocation: bool = False
-    """Whether the last WAL segment has no preallocated space after its last record, which is normal only in a restored cluster."""
+    """Whether the last WAL segment is missing the space that etcd preallocates after the last record. This is normal
+    only in a restored cluster.
+    """
 
     def __str__(self) -> str:
         vote = (f" for={self.founder}" if self.founder else "") + (f" at={self.at}" if self.at else "")
@@ -250,9 +252,9 @@ def why_log_may_be_cut(directory: Path, *, may_be_restored: bool, last_index: in
         )
     if log.findings or log.end is None:
         return "the WAL is corrupt" + "".join(f": {finding.evidence}" for finding in log.findings[:1])
-    # etcd preallocates space after the last record and releases it only when it starts the next segment. The exception
-    # is the first segment of a restored data directory, which may have no preallocated space. Such a directory can be
-    # recognised because it has more revisions than Raft entries.
+    # etcd preallocates space after the last record and releases it only when it starts the next segment, so a WAL
+    # without that space may be truncated. The first segment of a restored data directory is an exception. A restored
+    # directory can be recognised because it has more revisions than Raft entries.
     name = parse_segment_name(log.end.segment)
     is_restored = may_be_restored and name is not None and not name.sequence and size < SEGMENT_SIZE
     if log.end.offset >= size and not is_restored:
@@ -264,8 +266,8 @@ def why_log_may_be_cut(directory: Path, *, may_be_restored: bool, last_index: in
 
 
 def agrees(survivor: Survivor, store: OpenedStore) -> bool | None:
-    """Check whether `store` has the same HashKV as `survivor` at the survivor's revision. Returns None if they cannot
-    be compared.
+    """Check whether the database `store` has the same HashKV as another member (`survivor`), at that member's revision.
+    Returns None if they cannot be compared.
     """
     is_comparable = (
         survivor.is_whole

@@ -3,12 +3,12 @@ controllers join with a token, as during installation.
 
     k0s_backup_ID.tar.gz    etcd-snapshot.db, k0s.yaml, and the data directory's pki/, manifests/ and helmhome/
 
-k0s does not bump the revision, so even an archive created by `k0s backup` is rewritten. Its etcd listens for clients
-only on the loopback address, so hosts cannot query each other.
+`k0s restore` does not bump the revision, so backstay rewrites the archive even if `k0s backup` created it. In k0s, etcd
+listens for clients only on the loopback address, so hosts cannot query each other.
 
-If a manifest is missing, k0s deletes the objects that it defined. This host's files are therefore left in place, unless
-the host has been reinstalled. The archive does not include older versions of these files, because `k0s restore` would
-overwrite the current ones.
+k0s deletes the objects that a manifest defines when that manifest disappears. The recovery therefore keeps this host's
+files, unless the host has been reinstalled. Their backed-up versions are omitted from the archive, because
+`k0s restore` would overwrite the current files with them.
 """
 
 import contextlib
@@ -90,9 +90,10 @@ def plan(reset: Reset) -> RestoreProcedure:
         )
 
     def is_wanted(name: str) -> bool:
-        """Check whether a file from the backup should be restored. If the recovery uses this host's own data, a
-        manifest that is missing from the host is assumed to have been deleted intentionally and is not restored, unless
-        the host has no manifests at all.
+        """Check whether a file from the backup should be restored.
+
+        When recovering from this host's own data, a missing manifest is assumed to have been deleted on purpose.
+        Manifests are then normally restored only if the host has none at all.
         """
         if is_reinstalled:
             return True
@@ -133,11 +134,11 @@ def plan(reset: Reset) -> RestoreProcedure:
 
 
 def refuse_new_authorities(choice: SourceChoice, controller: K0sController, files: HostFiles) -> tuple[str, ...]:
-    """Check that this host's CAs still match the backup, and return any warnings. This check is for recoveries that
-    replace only etcd's data and do not use this host's WAL.
+    """Check that this host's CAs still match the backup, and return any warnings. This check applies when a recovery
+    replaces only etcd's data and does not replay this host's WAL.
 
-    Raises `LayoutUnsupported` if k0s has created new CAs. Restoring etcd's data is then not enough, and only the
-    `k0s restore` procedure can bring back the old CAs.
+    Raises `LayoutUnsupported` if k0s has created new CAs, because only the full `k0s restore` procedure can restore the
+    old ones.
     """
     try:
         saved = _saved_authorities(choice.local.path, choice.companions())
@@ -293,11 +294,11 @@ def _saved_authorities(source: Path, companions: Sequence[CompanionFile]) -> Map
 
 
 def _has_other_authorities(files: HostFiles, controller: K0sController, saved: Mapping[str, bytes]) -> bool:
-    """Check whether this host has different CA keys from the backup (`saved`), as happens when k0s starts on an empty
-    disk.
+    """Check whether all of this host's CA keys differ from the backed-up keys (`saved`), as happens when k0s starts on
+    an empty disk.
 
-    This requires that the host has CA keys and that none of them match. A partial match does not count, because
-    rotating the cluster's CA also changes some of the keys but leaves others unchanged.
+    Returns False if the host has no CA keys or if any of them match, because a deliberate CA rotation changes only some
+    of the keys.
     """
     is_same = []
     for name, key in saved.items():

@@ -110,7 +110,7 @@ def prepare(
         nodes = _nodes(facts.members, None if is_remote else _this_node(discovery, files))
         if is_on_node and discovery.chosen is not None:
             nodes = _with_later(nodes, [member for member in present.members if member.name != discovery.chosen.name])
-        # Use the source as it was selected, without the WAL entries that were later replayed on top of it.
+        # Use the original source that was selected, before any WAL entries were replayed on top of it.
         local = choice.local if choice is not None else LocalSource(source)
         reset = Reset(
             distribution=distribution,
@@ -225,9 +225,10 @@ def _node_of(member: Member) -> Node:
 
 
 def _is_same_host(one: Node, other: Node) -> bool:
-    """Check whether two nodes are the same host, based on their address or name. The names also match if one is the
-    other followed by the eight hex digits that k3s and RKE2 append. Two names with different suffixes do not match,
-    because they may belong to different hosts.
+    """Check whether two nodes are the same host, based on their address or name.
+
+    k3s and RKE2 append eight hex digits to a name, so a name with such a suffix also matches the name without it. Two
+    names with different suffixes do not match, because they may belong to different hosts.
     """
     short, long = sorted((one.name, other.name), key=len)
     has_same_name = re.fullmatch(rf"{re.escape(short)}(-[0-9a-f]{{8}})?", long, re.IGNORECASE) is not None

@@ -63,8 +63,8 @@ class DistributionProcedure:
 class JoinProcedure:
     """The commands that join this host to a cluster.
 
-    Before the commands are run, the configuration file at `settings` must be replaced with `content`. `lines` lists the
-    lines that this adds to the file.
+    Before the commands are run, a configuration file must be updated. `settings` is its path, `content` is its complete
+    new content, and `lines` contains only the added lines.
     """
 
     steps: tuple[Step, ...]
@@ -111,8 +111,8 @@ class Reset:
         return found.files if found is not None else ()
 
     def absent_encryption(self, restored: str) -> list[str]:
-        """Return a note for each EncryptionConfiguration that is in the backup but missing on this host. A file is
-        skipped if its path contains the string passed as `restored`.
+        """Return a warning for each EncryptionConfiguration that is in the backup but missing on this host. Files whose
+        path contains the substring `restored` are skipped.
         """
         paths = (file.listed.path for file in self.companions if file.listed.kind == ENCRYPTION)
         return [
@@ -163,7 +163,7 @@ def in_url(host: str) -> str:
 
 
 def flags(words: Sequence[str]) -> Command:
-    """Format arguments to append to a command, each quoted and preceded by a space. Unlike other interpolated values,
-    they are allowed to be options.
+    """Format arguments to append to a command, each quoted and preceded by a space. Unlike other values that are
+    inserted into a command, these arguments may be options.
     """
     return Command("".join(f" {quoted(word)}" for word in words))

@@ -50,8 +50,8 @@ _TOKENS = frozenset({"token", "t", "token-file"})
 
 
 def plan(reset: Reset) -> RestoreProcedure:
-    """Plan a cluster reset that restores a snapshot with a bumped revision. If the restored data requires the server
-    token from the backup and this host does not have that token, the plan also writes the token to a file.
+    """Plan a cluster reset that restores a snapshot with a bumped revision. The restored data may require the server
+    token from the backup. If this host does not have that token, the plan also writes it to a file.
     """
     server = _server_of(reset.distribution, reset.files)
     target = reset.files.path(f"{STATE}/reset-{reset.id}.db")

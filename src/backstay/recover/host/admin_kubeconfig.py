@@ -37,8 +37,9 @@ _REFUSALS = (ConnectionRefusedError, socket.gaierror, ssl.SSLCertVerificationErr
 
 
 class KubectlResult(NamedTuple):
-    """The result of testing the admin.conf endpoint. `why` is empty if `address` works. `is_refused` is true for
-    failures such as a refused connection, an unresolvable hostname or an untrusted certificate.
+    """The result of testing the API server address in admin.conf. `why` is the reason for a failure, or empty on
+    success. `is_refused` is true for failures such as a refused connection, an unresolvable hostname or an untrusted
+    certificate.
     """
 
     address: str
@@ -51,8 +52,8 @@ class KubectlResult(NamedTuple):
     """The API server's error message if it denies the administrator access."""
     is_authenticated: bool = True
     has_binding: bool | None = None
-    """Whether `ADMIN_BINDING` exists. It is checked only after access is denied, and is None if no available
-    credentials can read it.
+    """Whether the ClusterRoleBinding `kubeadm:cluster-admins` exists. This is checked only if the administrator is
+    denied access. It is None if it was not checked or no available credentials can read the binding.
     """
 
     @property
@@ -80,8 +81,8 @@ def try_kubectl(
 
 
 def with_rights(result: KubectlResult, host: Host, seconds: float) -> KubectlResult:
-    """Update `result` with whether the API server denies the administrator access. `/readyz` does not show this because
-    it requires no permissions.
+    """Check whether the API server denies the administrator access, and return `result` with the outcome added. A
+    separate request is needed because `/readyz` does not require any permissions.
     """
     if result.why or (access := read_kubeconfig(host, ADMIN_CONF)) is None:
         return result

@@ -81,8 +81,8 @@ def update_guard(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> None:
 
 
 def discard_original(beside_journal: Path, pki: SavedPki, disk: Disk) -> None:
-    """Discard the copy of etcd's manifest that was saved for a rollback, if that manifest was itself installed from the
-    backup (by `pki`). A rollback then restores the host's own manifest instead.
+    """Discard the copy of etcd's manifest that the bootstrap guard saved for a rollback, if that copy came from the
+    backup. The backed-up manifest was installed by `pki`, and a rollback must restore the host's own manifest instead.
     """
     original = beside_journal / _ORIGINAL
     if file_status.exists(original) and original.read_bytes() in pki.installed_files().values():

@@ -209,8 +209,8 @@ def _open_to_etcd(plan: HostPlan, disk: Disk) -> None:
 def _has_lost_new_directory(work: Work[HostPlan], swap: DirectoryExchange) -> bool:
     """Check whether the new data directory was deleted before it could be swapped with the old one.
 
-    The directory names alone do not show this, because they look the same as after a completed swap on a host that had
-    no old data. The recovery journal is used to tell the two cases apart.
+    On disk, this looks the same as a completed swap on a host that had no old data. The recovery journal is used to
+    distinguish the two cases.
     """
     if work.journal.result("exchange") is not None:
         return False
@@ -267,8 +267,8 @@ def put_old_data_back(work: Work[HostPlan], *, written_by: str) -> None:
 
 
 def give_to_owner(plan: HostPlan, data_target: Path, log_target: Path | None) -> None:
-    """Change the owner of the new directories to `plan.owner`, which is normally the owner of the old data.
-    `data_target` also gets the permissions recorded there.
+    """Give the new data and WAL directories the owner in `plan.owner`, which is normally the owner of the old data. The
+    data directory also gets the permissions in `plan.owner`.
     """
     owner = plan.owner
     with translated(data_target):

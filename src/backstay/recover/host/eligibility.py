@@ -121,8 +121,8 @@ def why_k0s_needs_steps(discovery: EtcdHost) -> str:
 
 
 def external_etcd(discovery: EtcdHost) -> Installation | None:
-    """Return the external etcd that this host's API server uses, or None if the host has a local etcd or has lost its
-    etcd manifest.
+    """Return the external etcd that this host's API server uses. Returns None if the host runs its own etcd, even if
+    the manifest of that etcd has been lost.
     """
     kinds = {installation.kind for installation in discovery.found}
     if not kinds <= {InstallationKind.EXTERNAL, InstallationKind.KUBEADM_FILES}:

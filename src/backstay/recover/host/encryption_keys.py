@@ -82,14 +82,19 @@ def plan_keys(host: HostKeys, check: Check, saved: Iterable[str]) -> KeyPlan:
 
 
 def beside_peers(plan: KeyPlan, host: HostKeys, peers: Iterable[str]) -> KeyPlan:
-    """Adjust `plan` so that `host` and the API servers with the configurations in `peers` can decrypt each other's writes."""
+    """Adjust the planned encryption keys so that this host's API server and the other API servers can decrypt each
+    other's writes. `peers` contains the other API servers' EncryptionConfigurations.
+    """
     others = [text for text in dict.fromkeys(peers) if _is_valid(text)]
     return _fitted(plan, host, partial(fit_to_peers, peers=others))
 
 
 def beside_cluster(plan: KeyPlan, host: HostKeys, newest: Mapping[str, KeyValue]) -> KeyPlan:
-    """Adjust `plan` to be compatible with the other API servers when their configurations are unavailable. Their
-    encryption keys are inferred from `newest`, which contains the most recently written value of each resource.
+    """Adjust the planned encryption keys to be compatible with the other API servers when their configurations are
+    unavailable.
+
+    The keys that they use are inferred from the data in etcd. `newest` contains the most recently written value of each
+    resource type.
     """
     if host.text and "secrets" not in newest:
         notice = (
@@ -140,8 +145,8 @@ def key_names(groups: Iterable[ValueGroup]) -> str:
 
 
 def stage_keys(keys: KeyPlan, files: HostFiles, staged: Path, disk: Disk) -> KeyPlan:
-    """Write the new EncryptionConfiguration under `staged`, with the owner and permissions of the old file. Returns
-    `keys` with any symlinks in its path resolved.
+    """Write the new EncryptionConfiguration to the staging directory, with the owner and permissions of the old file.
+    Returns the key plan, updated with the file's real path after resolving symlinks.
     """
     old = files.readable_path(keys.path).resolve()
     is_staged = old.is_relative_to(staged.resolve())  # On a new host, the file is already in the staging directory.

@@ -205,8 +205,8 @@ def _is_on_other_mount(host: Host, log_directory: Path | None, data_mount: DiskS
 def of_host(facts: HostFacts, began: datetime, host_root: Path, aside: Path | None = None) -> dict[str, Any]:
     """Return the `HostPlan` fields for this host.
 
-    `aside` is the directory that will hold the manifests while the control plane is stopped. If it is not given, the
-    directory from an earlier plan is reused. If there is no such directory either, a new one is chosen.
+    `aside` is the directory that will hold the manifests while the control plane is stopped. It defaults to the
+    directory that an earlier plan used, or otherwise to a new one.
     """
     identifier = began.strftime(ID_FORMAT)
     credentials = facts.etcd.credentials

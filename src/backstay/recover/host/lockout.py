@@ -49,8 +49,8 @@ class PkiWish(StrEnum):
 
 
 AskPki = Callable[[str], PkiWish]
-"""A callback that asks the operator which CAs and signing keys to use. It takes the reason for asking and returns the
-operator's choice, or `NONE` if no prompt is possible.
+"""A callback that asks the operator whether to use the host's or the backup's CAs and signing keys. Its argument is the
+reason for asking. It returns the operator's choice, or `NONE` if prompting is not possible.
 """
 
 
@@ -95,13 +95,15 @@ class HostEvidence:
     is_unused: bool
     """Whether the host's etcd is known to contain only the objects that `kubeadm init` creates."""
     kept_keys: Sequence[str] = ()
-    """The backed-up CAs and signing keys that the host still has. A reset followed by `kubeadm init` would have
-    replaced all of them.
+    """The backed-up CAs and signing keys that the host still has. They are evidence against a reinstallation, because a
+    reset followed by `kubeadm init` would have replaced all of them.
     """
     unread_backups: Sequence[str] = ()
     """The backups that may contain the host's CA but could not be checked."""
     successors: Sequence[str] = ()
-    """The backups that show that the backed-up CA is outdated: it was later replaced, and a cluster was in use with the new CA."""
+    """Other backups that show that the CA in the recovery source is outdated, because a cluster has since been in use
+    with a different CA.
+    """
     absent_hosts: Sequence[str] = ()
     """The control-plane hosts that are not included in the recovery plan."""
 
@@ -136,8 +138,8 @@ def find_lockout(
     members: Sequence[Member],
     absent_hosts: Sequence[str],
 ) -> Lockout:
-    """Compare the CAs and signing keys on the host `name` with the ones in the backup for `source`. `members` lists the
-    backed-up cluster's etcd members.
+    """Compare this host's CAs and signing keys with the ones that were backed up with the recovery source. `name` is
+    the host's name, and `members` lists the backed-up cluster's etcd members.
     """
     backup = (source.base or source).candidate
     companions = caught(backup.companions)
@@ -152,8 +154,9 @@ def find_lockout(
         return Lockout(notices=_lost_flags(source, comparison, saved.files, files))
     change = ControlPlaneChange({}) if isinstance(host, ManualHost) else change_on(host, files, saved, now)
     history = _key_history(source, comparison, saved.files, list(replaced), files)
-    # After a recovery with `--pki keep`, new backups combine the restored data with the new installation's keys. This
-    # looks like a CA rotation but must not be treated as one.
+    # A backup that already contains the host's current keys normally shows that the CA was rotated on purpose. This is
+    # not true after a recovery with `--pki keep`, because later backups combine the restored data with the new
+    # installation's keys.
     is_rotated = bool(history.holders) and awaited_pki(host, LocalDisk(), now) is None
     evidence = HostEvidence(
         name=name,
@@ -217,8 +220,8 @@ def replaced_keys(saved: Files, files: HostFiles) -> dict[str, str]:
 
 
 def kept_keys(saved: Files, files: HostFiles) -> list[str]:
-    """Return the paths of the backed-up CAs and signing keys that the host still has and that share a directory with a
-    replaced one. The result is empty if none was replaced.
+    """Return the paths of the backed-up CAs and signing keys that are unchanged on the host. Only directories in which
+    another CA or key has been replaced are considered, so the result is empty if nothing was replaced.
     """
     replaced = replaced_keys(saved, files)
     directories = {path.rpartition("/")[0] for path in replaced}
@@ -248,9 +251,11 @@ class _KeyHistory:
     holders: list[str] = field(default_factory=list)
     """Backups from before the data loss that already contain the CAs or signing keys that the host has now."""
     successors: list[str] = field(default_factory=list)
-    """Other backups that show that the CAs or signing keys in the recovery source have since been replaced. There are
-    two kinds: a later backup of the same history that has different keys, and a backup of another cluster that was in
-    use with the host's current keys.
+    """Other backups that show that the CAs or signing keys in the recovery source have since been replaced. Such a
+    backup is one of the following:
+
+    * A later backup of the same data that has different keys.
+    * A backup of another cluster that was in use with the host's current keys.
     """
     unread: list[str] = field(default_factory=list)
     """Backups that could not be checked."""
@@ -265,7 +270,7 @@ def _key_history(
     history = _KeyHistory()
     authorities = [path for path in paths if path.endswith(_AUTHORITIES)] or paths
     for backup, relation in _backups_in_use(source, comparison):
-        # The recovery source contains the old CA, so a CA that replaced it can only be in a later backup.
+        # Only a backup that is newer than the recovery source can show that the source's CA has been replaced.
         is_later = backup.time is None or source.time is None or backup.time > source.time
         companions = caught(backup.companions)
         if isinstance(companions, BackstayError):
@@ -306,15 +311,15 @@ def _contains_keys(saved: Files, paths: Sequence[str], files: HostFiles) -> bool
 def _lost_flags(source: Reading, comparison: SourceComparison, saved: Files, files: HostFiles) -> tuple[str, ...]:
     """Return a notice that lists the control-plane flags that differ from the backup and were not restored.
 
-    This applies if the operator copied the backed-up keys to a reinstalled host before running `kubeadm init`. The new
-    installation then already uses those keys, and the recovery does not restore the flags.
+    This happens if the operator copied the backed-up keys to a reinstalled host before running `kubeadm init`. The
+    recovery restores the flags only together with the keys, and in this case the keys do not need to be restored.
     """
     flags = differing_portable_flags(saved, present_files(files, saved))
     if not flags or not comparison.has_new_cluster(source.state):
         return ()
     if not any(comparison.is_own(one) and comparison.is_fresh(one) for one in comparison.reader.candidates):
-        # Only etcd's data was wiped. A reinstallation therefore cannot explain the different flags, so the operator
-        # must have changed them.
+        # The host was not reinstalled; only etcd's data was wiped. The flags must therefore differ because the operator
+        # changed them.
         return ()
     command = (source.base or source).candidate.command_for_companions("saved-files")
     return (

@@ -105,9 +105,11 @@ def differing_portable_flags(saved: Files, present: Files) -> list[str]:
 
 
 def restore_flags(saved: Files, present: Files, host: HostFiles, etcd_urls: Collection[str]) -> FlagChange:
-    """Return the changes that apply the `saved` flags to the `present` manifests and add any missing static pods.
+    """Return the file changes that restore the backed-up control-plane flags in the host's manifests and add any
+    missing static pods.
 
-    `etcd_urls` contains the client URLs of the recovered cluster's members.
+    `saved` contains the backed-up files, and `present` contains the host's files. `etcd_urls` lists the client URLs of
+    the recovered cluster's members.
     """
     old = control_plane_manifests(saved, present)
     new = control_plane_manifests(present, saved)
@@ -208,8 +210,8 @@ class _Merge:
         return ""
 
     def _files_of(self, words: Sequence[str]) -> dict[str, bytes]:
-        """Return the backed-up files that the given flags refer to. Certificates and kubeconfigs that exist on the host
-        are handled by `pki_change`.
+        """Return the backed-up files that the given flags refer to. Certificates and kubeconfigs that already exist on
+        the host are omitted, because the `pki_change` module updates them.
         """
         files = {}
         for place in places_of_flags(

@@ -59,8 +59,8 @@ class HostFile:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InstallingPlan(HostPlan):
-    """A recovery plan that also installs `files` on a host that is new or is missing encryption keys. Downloaded data
-    is kept in the `staging` directory until the recovery finishes.
+    """A recovery plan that also installs files, either to set up a new host or to add missing encryption keys.
+    Downloaded data is kept in the `staging` directory until the recovery finishes.
     """
 
     staging: Path | None = None
@@ -117,8 +117,8 @@ class FilesOfNewHost(HostFiles):
 
 
 def is_new(discovery: EtcdHost) -> bool:
-    """Check whether a host has no trace of a control plane. If only some of the files exist, the operator must decide
-    what to do.
+    """Check whether a host has no control-plane installation at all. A host with a partial installation does not count
+    as new, because the operator must decide what to do with it.
     """
     return not discovery.found and discovery.server is None and discovery.unread_manifest is None
 

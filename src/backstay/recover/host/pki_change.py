@@ -37,8 +37,10 @@ a new one cannot be signed.
 
 
 class PkiChange(NamedTuple):
-    """A planned change to the PKI files. `files` contains the new content of each file that changes. `left` lists the
-    CAs that are not replaced, because they have expired or some of their files could not be migrated.
+    """A planned change to the PKI files. `files` contains the new content of each file that changes.
+
+    `left` lists the CAs that are not restored, either because the backed-up CA has expired or because some of the
+    host's files could not be migrated to it.
     """
 
     files: Files
@@ -46,8 +48,8 @@ class PkiChange(NamedTuple):
 
 
 class _Authority(NamedTuple):
-    """A CA file that differs between the host and the backup. `present` contains the host's certificates, `saved` is
-    the backed-up certificate and `key` is the backed-up private key.
+    """A CA file that differs between the host and the backup. `present` contains the certificates in the host's file.
+    `saved` and `key` are the CA certificate and private key from the backup.
     """
 
     path: str
@@ -65,8 +67,8 @@ class _CannotFollow(Exception):
 
 
 def change_to_saved(saved: Files, present: Files, now: datetime, relocation: Relocation | None = None) -> PkiChange:
-    """Compute the changes that move the `present` files to the backed-up CAs and signing key. A CA is replaced only if
-    all of its certificates can be replaced too.
+    """Compute the file changes that switch the host to the backed-up CAs and signing key. A CA is replaced only if all
+    of the certificates that it issued can be replaced too.
     """
     authorities = list(_replaced_authorities(saved, present))
     left = [one.path for one in authorities if one.saved.not_valid_after_utc <= now]
@@ -88,8 +90,8 @@ def is_internal(path: str, saved: Iterable[str]) -> bool:
 
 
 def has_other_keys(saved: bytes, present: bytes) -> bool:
-    """Check whether the PEM file `present` contains none of the public keys in `saved`. Returns False if `present` is
-    empty or `saved` contains no keys.
+    """Check whether the host's PEM file (`present`) has entirely different public keys from the backed-up file
+    (`saved`). Returns False if the host's file is empty or the backed-up file contains no keys.
 
     A renewed certificate is not treated as different, because it keeps its key. Neither is a bundle that contains both
     the old and the new key during a rotation.
@@ -143,8 +145,8 @@ class _Signer:
         return files
 
     def _following(self, path: str) -> Files:
-        """Return the new content of `path` and, if it also changes, of its private key. The result is empty if the file
-        does not depend on a replaced CA.
+        """Migrate the file at `path` to the backed-up CAs. Returns its new content, plus its private key if the key
+        changes too. The result is empty if the file does not depend on a replaced CA.
         """
         content = self._present[path]
         try:
@@ -262,8 +264,8 @@ def _decoded(data: bytes) -> bytes:
 def _common_names(certificate: x509.Certificate) -> list[x509.NameAttribute[str | bytes]]:
     """Return the common names in a certificate's subject.
 
-    The subject's groups are deliberately left out of the comparison, because the restored RBAC roles are bound to the
-    groups in the backed-up certificate.
+    When deciding whether a backed-up certificate can replace the current one, the subjects' groups are deliberately not
+    compared, because the restored RBAC roles are bound to the groups in the backed-up certificate.
     """
     return certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
 

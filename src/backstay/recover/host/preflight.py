@@ -1,9 +1,11 @@
 """Preflight checks that run before the control plane is stopped and find problems that would prevent it from
 restarting.
 
-A failed check blocks the recovery, as does an unresponsive systemd. Unless the data is at risk, `--skip-preflight`
-overrides both, because a check can be wrong and a recovery may be the only option. Other inconclusive checks become
-warnings in the plan.
+A failed check blocks the recovery. An inconclusive check only adds a warning to the plan, except that an unresponsive
+systemd also blocks the recovery.
+
+The operator can proceed anyway with `--skip-preflight`, because a check can be wrong and a recovery may be the only
+option. Problems that put the data at risk cannot be skipped.
 """
 
 import contextlib
@@ -151,8 +153,10 @@ def _unit_obstacles(host: Host, etcd: Installation, components: tuple[Component,
 
 
 def _refused_settings(host: Host, etcd: Installation) -> Iterator[Obstacle]:
-    """Yield the configuration errors that would make etcd refuse to start. The check is skipped if etcd has already
-    opened its database, or if the configuration is generated at each start, as by k0s or a pod's startup script.
+    """Yield the configuration errors that would prevent etcd from starting.
+
+    The check is skipped if etcd is running and has opened its database. It is also skipped if the configuration is
+    generated at each start, as k0s and pod startup scripts do.
     """
     assert etcd.data_dir is not None
     is_generated = etcd.kind is InstallationKind.STATEFULSET or etcd.unit == K0S_UNIT
@@ -187,9 +191,9 @@ def _conflicting_programs(
         and not etcd.has_own_network
     ]
     lock = host.lock_holder(etcd.data_dir / "member" / "snap" / "db") if etcd.data_dir is not None else None
-    # List the processes after the listening sockets, so that etcd is not mistaken for another process that uses its
-    # port. If a socket belongs to etcd, its PID is then either in `own` or, if etcd has crashed in between, missing
-    # from `names`.
+    # List the processes only after the listening sockets, so that etcd itself is not reported as another process on its
+    # port. With this order, the etcd process that owned a socket is either recognised as etcd or, if it has crashed in
+    # between, not listed at all.
     members = [Members(host).of_component(component) for component in components if component.name == ETCD]
     processes = host.processes()
     own = {process.pid for process in processes for member in members if member.owns(process) is not False}

@@ -104,8 +104,9 @@ class RelocatedFiles(NamedTuple):
 
 
 def find_relocation(host: Host, old_name: str, old_address: str) -> Relocation | None:
-    """Determine this host's name and the local address that routes to `old_address`. Returns None unless there is
-    exactly one such address.
+    """Determine this host's name and the address that replaces the old host's. If the host has several addresses, the
+    one that it would use to reach `old_address` is preferred. Returns None if there is no usable address or the choice
+    is ambiguous.
     """
     version = ipaddress.ip_address(old_address).version
     addresses = map(ipaddress.ip_address, host.addresses())

@@ -87,11 +87,11 @@ def change_on(host: Host, files: HostFiles, saved: SavedControlPlane, now: datet
 
 
 class SavedPki:
-    """Manages the control-plane files that a recovery has taken from a backup. Most recoveries do not store any.
-    `beside_journal` is the directory that contains the recovery's journal.
+    """The control-plane files that a recovery has extracted from a backup, if any; most recoveries do not need them.
+    They are stored in the directory of the recovery's journal (`beside_journal`).
 
-    Static pods are stopped by moving their manifests aside. While they are stopped, `files` must be a view of the host
-    that still includes those manifests.
+    A recovery stops static pods by moving their manifests to another directory. While they are stopped, `files` must be
+    a view of the host that still includes those manifests.
     """
 
     def __init__(self, host: Host, beside_journal: Path, disk: Disk, files: HostFiles | None = None) -> None:
@@ -180,8 +180,8 @@ class SavedPki:
             make_directories(self._disk, self._rolled_back, journal_lines.MODE)
 
     def is_awaited(self, now: datetime) -> bool:
-        """Check whether the saved PKI keys still need to be installed on this host. They are no longer needed if the
-        host's own keys have changed since the saved keys were stored.
+        """Check whether the backed-up CAs and keys are still waiting to be installed on this host. They are no longer
+        needed if the host's own keys have changed since the recovery extracted them.
         """
         if file_status.is_dir(self._rolled_back) or file_status.exists(self._directory / "done"):
             return False
@@ -206,8 +206,9 @@ class SavedPki:
 
 
 def awaited_pki(host: Host, disk: Disk, now: datetime) -> SavedPki | None:
-    """Return the keys that a recovery most recently extracted from a backup on this host, if they are still waiting to
-    be installed. Otherwise, return None.
+    """Return the CAs and keys that the most recent recovery on this host extracted from a backup, if they have yet to
+    be installed. Recoveries that did not extract any, or were rolled back, are ignored. Returns None if no keys are
+    waiting.
     """
     for directory in journal_directories(host):
         if file_status.is_dir(directory / "pki") and not file_status.is_dir(directory / "pki/rolled-back"):

@@ -39,8 +39,8 @@ def compare_learner(cluster: Membership, learner: ConnectionOptions) -> str:
         options = replace(learner, credentials=replace(learner.credentials.without_login(), token=_token(cluster)))
         wanted, status = cluster.ask(lambda: (_first_keys(cluster.client), cluster.client.maintenance.status()))
         if status.header.member_id != wanted.header.member_id:
-            # Retry if the keys and the status came from different members, because the status may then have a Raft
-            # index that is older than the keys.
+            # The keys and the status came from different members, so the Raft index in the status may not include the
+            # latest changes to the keys. Retry.
             continue
         try:
             with Client(options, clock=cluster.clock) as own:

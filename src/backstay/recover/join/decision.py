@@ -82,7 +82,7 @@ def compare_members(hosts: str) -> str:
 def printed_join_warnings(state: ClusterState, url: str) -> list[str]:
     """Return data loss warnings to show with the printed commands for joining the cluster at `url`.
 
-    Discarding this host's writes is not treated as an error here. After a Kubernetes distribution's own restore
+    These are warnings instead of errors because the loss is expected: once a Kubernetes distribution's own restore
     procedure has run on one host, every other host has to discard its writes.
     """
     own = state.members[0]

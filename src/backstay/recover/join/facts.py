@@ -63,7 +63,9 @@ class JoinOptions:
     credentials: Credentials = NO_CREDENTIALS
     new_files: FilesOfNewHost | None = None
     is_guarded: bool = True
-    """Whether to run the data loss check for this member. False if a multi-host recovery has already run it for all members."""
+    """Whether to check that replacing this member does not lose data. False if a multi-host recovery has already
+    checked all members.
+    """
     endpoints: tuple[str, ...] = ()
     """Additional endpoints for members that this host cannot reach at their advertised addresses."""
     gone: tuple[str, ...] = ()
@@ -231,8 +233,8 @@ def _refuse_stranger(options: JoinOptions, members: Sequence[Member], *, waits: 
 
 
 def _refuse_old_cluster(options: JoinOptions, members: Sequence[Member], host: Host, host_facts: HostFacts) -> None:
-    """Raise `HostBound` if this host tries to rejoin the old cluster while it is waiting for a new one. By going on
-    standby, the host voted for another host to bootstrap the new cluster, and that vote is still in effect.
+    """Raise `HostBound` if this host tries to rejoin the old cluster while it is on standby, waiting for another host
+    to bootstrap a new cluster.
     """
     founder = voter_of(host, host_facts.cluster_name, host_facts.data_directory).founder
     old = set(stored(host_facts.data_directory).ids.values())

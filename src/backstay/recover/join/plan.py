@@ -49,8 +49,8 @@ class JoinPlan(new_host.InstallingPlan):
     voters: tuple[str, ...] = ()
     """The names of the voting members that keep running during the join."""
     may_lose_writes: bool = True
-    """Whether rejoining the member may discard writes. It is False only if the member's readable data was checked and
-    the cluster already has all of the writes in it.
+    """Whether replacing the member's data may discard writes. This is False only if the member's readable data was
+    checked and all of its writes are already in the cluster.
     """
     gone: tuple[str, ...] = ()
     """The members that the operator has declared permanently lost. They are not included in `remaining`."""
@@ -58,8 +58,8 @@ class JoinPlan(new_host.InstallingPlan):
     """Whether the operator must type the member's name to confirm discarding its data."""
 
     def join_command(self, member: str) -> str:
-        """Return the join command for the next host. If the user did not specify `--founder`, the command passes
-        `member` for that option. This can be the ID of any current member.
+        """Return the join command for the next host. `member` is the ID of any current member. It is used as the value
+        of `--founder` if the user did not specify that option.
         """
         gone = options("--gone", self.gone)
         return suggest(OWN, "sudo backstay recover --join {} --founder {}{}", self.url, self.founder or member, gone)

@@ -296,10 +296,10 @@ def _wait_copied(work: Work[JoinPlan], membership: Membership) -> None:
         return is_locked(database) and not accepts(plan.client_url)
 
     def follow_snapshot() -> None:
-        """Append one Raft entry each time a snapshot replaces the learner's database.
+        """Append one Raft entry each time a snapshot from the leader replaces the learner's database.
 
-        In an idle cluster, the learner's applied index would not advance without a new entry. Only one is appended per
-        snapshot, because further entries would be mistaken for replication progress.
+        In an idle cluster, the learner's applied index would not advance without a new entry. Only one entry is
+        appended per snapshot, because further entries would be mistaken for replication progress.
         """
         nonlocal followed_inode
         with contextlib.suppress(OSError):

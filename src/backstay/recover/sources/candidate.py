@@ -82,8 +82,8 @@ class LocalSource:
 
     @property
     def files(self) -> MemberFiles | None:
-        """The files of the member whose WAL is read, or None for a standalone snapshot. The WAL's uncommitted entries
-        are included, because without a quorum there is no way to confirm them.
+        """The files of the member that provides the WAL, or None for a standalone snapshot. Uncommitted WAL entries are
+        used too, because without a quorum there is no way to find out whether they were committed.
         """
         is_directory = self.log is not None or file_status.is_dir(self.path / "member")
         return self.rolled_with or (MemberFiles.of(self.path, self.log) if is_directory else None)
@@ -142,8 +142,8 @@ class Candidate:
     files: MemberFiles | None = None
     """The member's files, set only if the source is a data directory."""
     backup: Candidate | None = None
-    """The backup that this recovery source is built from. Set only if the source is a point in time within a change
-    archive or a backup's revision history. A WAL can be replayed only onto that backup, not onto the point in time.
+    """The underlying backup, if this source is a point in time in the change archive or in a backup's revision history.
+    It is needed because a WAL can be replayed only onto the backup itself.
     """
     successor: Candidate | None = None
     """The next backup in the same series."""
@@ -165,9 +165,8 @@ class Candidate:
     is_set_aside: bool = False
     """Whether this directory was moved aside by a recovery or a join."""
     is_last_resort: bool = False
-    """Whether this source is a last resort, to be considered only if no other source is usable. This applies to a
-    source that was abandoned or imported, has a different cluster name, or was backed up by a spare host rather than by
-    production.
+    """Whether to use this source only if no other source is usable. This applies to abandoned or imported data, to
+    backups with a different cluster name, and to backups from a spare (non-production) host.
     """
     history: Callable[[], Source] | None = None
     """For a candidate in a change archive, a function that opens the archive with its full revision history. The file
@@ -176,21 +175,20 @@ class Candidate:
     at_revision: Callable[[int], Candidate] | None = None
     """A function that returns the candidate for an earlier revision. Set only for sources in a repository."""
     open_unread: Callable[[Fingerprint], UnreadBackup | None] | None = None
-    """A function that reads the rest of the metadata needed to plan a recovery, given the backup's fingerprint (a
-    summary of its data). It is set if the source is a backup in a repository or the change archive that follows such a
-    backup.
+    """A function that opens the source for planning without reading its key-value records. It takes the stored summary
+    (fingerprint) of the backup's data. Set only for a backup in a repository or the change archive that follows it.
     """
     is_served: bool = False
     """Whether an etcd running on this data directory was seen responding to requests."""
     keeps_database: bool = False
-    """Whether the member's database can still be chosen as the recovery source if the member's WAL or a backup
-    contradicts it. This lets the operator choose between members that serve different data.
+    """Whether to offer the member's database as a recovery source even if it conflicts with the member's WAL or a
+    backup. The operator can then choose between members whose data has diverged.
     """
     companions: Callable[[], Sequence[CompanionFile]] = tuple
     """A function that reads the certificates and configuration files stored with the backup."""
     may_have_deletion: bool = False
-    """Whether this is an extra (unscheduled) backup that may contain the data from before a mass deletion. It is false
-    once the operator has acknowledged the deletion.
+    """Whether this is an unscheduled backup that may still contain the keys removed by a mass deletion. It becomes
+    false once the operator has acknowledged the deletion.
     """
     is_incomplete: bool = False
     """Whether a control-plane file is missing from the backup, according to the host that took the backup."""

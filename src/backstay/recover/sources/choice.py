@@ -67,8 +67,8 @@ CommandFor = Callable[[SourceOptions], Command]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OtherHostSources:
-    """The recovery sources that `recover --hosts` found on the other hosts. `contained` lists those whose data is
-    already in this host's WAL, using the name that all hosts share for a source (`Candidate.shared_name`).
+    """The recovery sources that `recover --hosts` found on the other hosts. `contained` lists the sources whose data is
+    already in this host's WAL, identified by `Candidate.shared_name`.
     """
 
     contained: tuple[str, ...] = ()
@@ -116,8 +116,8 @@ class SourceChoice:
     continued: tuple[str, ...] = ()
     given_up: tuple[str, ...] = ()
     counted_keys: int | None = None
-    """The number of restored keys that count towards `max_key_loss`. Like the `continued` and `given_up` fields, it is
-    stored in the `RecoveryRecord`.
+    """The number of restored keys, counted in the same way as for the `max_key_loss` threshold. This field and the two
+    above are saved in the `RecoveryRecord`.
     """
     highest_revision: int = 0
     """The highest revision among the backups that this host has taken and, with `recover --hosts`, the revisions
@@ -141,8 +141,8 @@ class SourceChoice:
     foreign_leased_keys: tuple[str, ...] = ()
     """The leased keys that belong to other applications in a Kubernetes cluster's etcd."""
     saved_at: datetime | None = None
-    """The timestamp of the source. If an earlier revision of a source was selected and its time is unknown, this is the
-    timestamp of the source as a whole.
+    """The time of the selected data. If that data is an earlier revision whose time is unknown, this is the time of the
+    source that contains the revision.
     """
 
 
@@ -264,10 +264,9 @@ def choose(
 
 
 def _worth_reading(comparison: SourceComparison, chosen: Reading, usual: Sequence[Candidate]) -> list[Candidate]:
-    """Return the recovery sources to compare with the selected source, `chosen`.
+    """Return the recovery sources that are worth comparing with the selected source (`chosen`).
 
-    The amount of lost data can be determined only from a member's WAL. If no WAL is available, it is not worth reading
-    all of the other sources.
+    Measuring the data loss requires a member's WAL. Without one, it is not worth reading all of the other sources.
     """
     if chosen.local.files is not None:
         return list(usual)
@@ -282,8 +281,8 @@ def _lacks(
     comparison: SourceComparison, chosen: Reading, others: Sequence[Candidate], elsewhere: OtherHostSources
 ) -> list[str]:
     """Return a message for each source that has, or may have, data missing from `chosen`."""
-    # If the chosen source uses this member's WAL, skip the sources whose data another host has already found to be in
-    # that WAL.
+    # If the recovery replays this member's WAL, skip the sources whose data is already in that WAL, as reported by the
+    # other hosts.
     if chosen.local.reads_log_of(comparison.member.files):
         others = [other for other in others if other.shared_name not in elsewhere.contained]
     if not comparison.is_fresh(chosen.candidate):
@@ -297,9 +296,7 @@ def _lacks(
 def _given_up(
     comparison: SourceComparison, chosen: Reading, others: Sequence[Candidate], *, is_named: bool
 ) -> list[Candidate]:
-    """Return the backups in `others` whose data this recovery abandons. They may expire afterwards, even though the
-    chosen source does not contain their data.
-    """
+    """Return the backups in `others` that may expire after this recovery even though their data is not being restored."""
     takes_own_data = chosen.local.reads_log_of(comparison.member.files)
     given_up = []
     for other in others:
@@ -352,8 +349,8 @@ def _under_its_name(facts: SourceFacts, chosen: Reading) -> SourceFacts:
 
 
 def _why_not_newest(chosen: Reading, lacks: Sequence[str]) -> str:
-    """Return the reason why the chosen source may not have the newest data. Return "" for a backup without a WAL,
-    because backstay does not claim that such a source is the newest.
+    """Return the reason why the chosen source may not have the newest data, or "" if there is none. A backup without a
+    WAL always gives "", because backstay never claims that such a backup has the newest data.
     """
     if chosen.local.files is None:
         return ""
@@ -404,11 +401,10 @@ def choice_of(local: LocalSource, store: OpenedStore, facts: SourceFacts, why_in
 
 
 def why_not_all(local: LocalSource, why_incomplete: str, own: MemberFiles | None) -> str:
-    """Return the reason why the recovery source `local` may be missing some of a member's writes. `own` refers to that
-    member's files.
+    """Return the reason why the recovery source `local` may be missing some of the member's writes.
 
-    `why_incomplete` is the reason found so far. It considers only the WAL in the source, which may not be the member's
-    current WAL.
+    If the source uses a copied or moved WAL instead of the member's current one (in `own`), etcd may have accepted more
+    writes since. Otherwise, return the reason that the caller has already found (`why_incomplete`).
     """
     if local.files is not None and not local.reads_log_of(own):
         # If only a WAL was recovered, the data directory is a temporary one, so report the WAL's path instead.
@@ -540,9 +536,9 @@ def _doubts(comparison: SourceComparison, reading: Reading, title: str) -> Itera
 
 
 def _fates(comparison: SourceComparison, chosen: Candidate, released: Collection[Candidate]) -> Iterator[str]:
-    """Yield a notice for each backup that is being kept until the operator reviews it. The notice states whether the
-    backup will expire after the recovery. A recovery allows a backup to expire only if the recovery plan has listed or
-    compared that backup.
+    """Yield a notice for each backup that is protected from deletion because of possible data loss, stating whether it
+    will expire after the recovery. The recovery lifts this protection only from backups that its plan has listed or
+    compared.
     """
     for backup in (one for one in comparison.reader.candidates if one is not chosen):
         is_released = backup in released or backup.is_before_proven_break
@@ -643,8 +639,8 @@ def _rows(comparison: SourceComparison, chosen: Reading) -> list[SourceRow]:
 
 
 def _seconds(row: SourceRow, end: datetime | None) -> int | None:
-    """Return the number of seconds (at least 1) from the time of `row` to the last write at `end`. Returns None if
-    either time is unknown or the write is not later.
+    """Return the number of seconds between the source in `row` and the member's last write (`end`), which is at least
+    1. Return None if either time is unknown or the source is not older than that write.
     """
     if not row.time or end is None or end <= datetime.fromisoformat(row.time):
         return None

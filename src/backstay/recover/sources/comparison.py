@@ -65,14 +65,14 @@ class SourceComparison:
         """The sources that may contain the cluster's data but cannot be read, with their errors."""
 
     def add(self, candidates: Iterable[Candidate]) -> None:
-        """Load `candidates` into the comparison. If a backup has a successor, the successor is used instead, and the
-        older backup is loaded only if the successor is excluded or unreadable.
+        """Load `candidates` into the comparison. A backup that is followed by a newer one in the same series is loaded
+        only if the newer backup is excluded or unreadable.
         """
-        # Some sources were excluded because a recovery had replaced their data. Consider them again, because the
-        # replacement may be corrupt.
+        # Reconsider the sources that were excluded because an earlier recovery replaced them. They may be needed after
+        # all if the recovered data is corrupt.
         self.left_out = {one: why for one, why in self.left_out.items() if why is not _REPLACED}
-        # Read the data directories that are not the member's own last. The other sources may show that a recovery has
-        # already replaced the data in those directories.
+        # Leave any data directories other than the member's own until last. By then, the other sources may have shown
+        # that a recovery has already replaced their data.
         ordered = sorted(candidates, key=lambda one: (not self.is_own(one), one.files is not None, one.depth))
         for candidate in chain(ordered, self.reader.alternatives):
             if self._is_needed(candidate):
@@ -83,8 +83,8 @@ class SourceComparison:
                 self.left_out[candidate] = reason
 
     def heads(self, candidates: Sequence[Candidate], *, skip_locked: bool = False) -> list[Candidate]:
-        """Return the recovery sources that no other source supersedes. Each of them is verified first, except for
-        sources that require a private key and sources whose data will be read later.
+        """Return the recovery sources whose data is not contained in any other source. They are verified first, unless
+        they require a private key or reading them has been deferred.
         """
         while True:
             known = len(self.states), len(self.unreadable)
@@ -169,11 +169,10 @@ class SourceComparison:
                 self.states[candidate] = self.reader.rebuild(candidate).state
 
     def settled_revisions(self, state: KnownState) -> tuple[int, int]:
-        """Return the range of revisions in `state` that does not need to be searched for mass deletions, as (first,
-        last).
+        """Return the first and last revision of the range in `state` that has already been checked for mass deletions.
 
-        The backups in this range have already been compared with each other, and no mass deletion in it is waiting to
-        be acknowledged.
+        The backups in this range were compared with each other, and no mass deletion in it is waiting to be
+        acknowledged.
         """
         backups, held = self._backups_in(state)
         first = min((other.compared_since for other in backups if other.compared_since), default=0)
@@ -249,8 +248,8 @@ class SourceComparison:
             self._verify(candidate)
 
     def _state_of(self, candidate: Candidate) -> KnownState:
-        """Return a summary of the data in `candidate`. If planning does not need the key-value records, a change
-        archive may be left unread and summarised from the backup on which it is based.
+        """Return a summary of the data in `candidate`. If the candidate is a change archive and planning does not need
+        its key-value records, the summary may be derived from the preceding backup instead.
         """
         own = self.member.files
         may_stay_unread = self._defers and candidate.kind is Kind.ARCHIVE
@@ -303,10 +302,10 @@ class SourceComparison:
         )
 
     def _add_state_of_recovery(self, candidate: Candidate) -> None:
-        """Offer a source again if an earlier recovery restored it and the recovered data has since been lost.
+        """Add the data that an earlier recovery restored as a source again, if the result of that recovery has since
+        been lost.
 
-        The source (`candidate`) is added at the revision that the recovery restored. That revision is still valid,
-        because the recovery discarded only the later ones.
+        The recovery discarded only the later revisions of `candidate`, so the revision that it restored is still valid.
         """
         recovery = self._last_recovery_after(candidate, candidate.revision)
         if recovery is None or self._has_result_of(recovery) or candidate in self._rewound:
@@ -382,8 +381,8 @@ def _has_seen(recovery: EarlierRecovery, candidate: Candidate, revision: int | N
     """Check whether `candidate` existed when the operator confirmed `recovery`."""
     if candidate.is_set_aside or (not recovery.is_recorded and revision is not None):
         return (revision or 0) < recovery.record.raised_to
-    # This backup precedes a suspected data loss, or later backups were never compared with it. A recovery supersedes it
-    # only if the recovery read it or listed it in the plan.
+    # This backup may be the only copy of some keys: etcd is suspected of losing data after it was taken, or later
+    # backups were never compared with it. It counts as seen only if the recovery read it or listed it in the plan.
     if candidate.is_suspected or candidate.is_before_gap:
         return candidate.id in (*recovery.record.continued, *recovery.record.given_up)
     return recovery.record.covers(candidate.id)

@@ -26,11 +26,11 @@ _KUBEADM_BACKUP = "kubeadm-backup-etcd-"
 def find_directories(
     own: MemberFiles, taken: Collection[Path], silent: Sequence[Mount], elsewhere: Sequence[Path] = ()
 ) -> Iterator[Candidate]:
-    """Yield the member's data directory if it has any data, followed by the data directories next to it, inside it and
-    in `elsewhere`.
+    """Yield the member's data directory if it has any data. Then yield any other data directories found beside it,
+    inside it or in `elsewhere`.
 
-    Directories used by other etcd instances (`taken`), on unresponsive mounts (`silent`) or left by an unfinished
-    restore are skipped.
+    Directories are skipped if another etcd uses them (`taken`), they are on an unresponsive mount (`silent`) or an
+    unfinished restore left them behind.
     """
     if file_status.exists(own.database) or last_write(own) is not None:
         yield of_directory(own)

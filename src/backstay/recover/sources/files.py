@@ -122,10 +122,10 @@ def _of_found_file(file: backup_files.BackupFile, suspected: Collection[str], un
 
 
 def _as_series(files: Sequence[tuple[Candidate, int]]) -> Iterator[Candidate]:
-    """Treat a newer snapshot file as the successor of an older one that is expensive to read, so that not all of the
-    older files have to be read. `files` must be sorted newest first.
+    """Link older snapshot files that are expensive to read to the next newer file, so that the comparison can normally
+    skip them. `files` must be sorted newest first.
 
-    A file is not treated as a successor if it has a lower revision than the older file or is less than half its size.
+    Two files are not linked if the newer one has a lower revision or is less than half the size of the older one.
     """
     later: Candidate | None = None
     total = later_size = 0

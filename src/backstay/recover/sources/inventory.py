@@ -33,8 +33,8 @@ from backstay.verdict.state import FIRST_REVISION, HERE, RaftLog, Source
 class Inventory:
     """The recovery sources found on one host.
 
-    `known` lists the sources that the host has compared, and `dismissed` lists the sources that turned out to add no
-    data. Both lists use each source's `shared_name`, which is the same on all hosts.
+    `known` lists the sources that the host has compared. `dismissed` lists the sources that had no additional data.
+    Both identify a source by its `shared_name`, which is the same on all hosts.
     """
 
     sources: tuple[Source, ...] = ()
@@ -110,8 +110,8 @@ def merge(inventories: Collection[Inventory]) -> tuple[Source, ...]:
     def counts(source: Source) -> bool:
         if source.state is None:
             return source.shared_name not in known
-        # This source predates a loss of keys. A host without backups cannot tell from etcd's revision history whether
-        # the loss has already been accepted, so check whether any host's backups show that it has.
+        # Keys were lost after this source. The operator may already have accepted that loss, but etcd's revision
+        # history does not show this, and the source's host may not have any backups. Check the backups of all hosts.
         if source.state.is_before_loss and not source.is_held:
             return not any(inventory.has_settled(source.state) for inventory in inventories)
         return source.is_own or source.state.is_before_loss or source.shared_name not in dismissed
@@ -120,10 +120,11 @@ def merge(inventories: Collection[Inventory]) -> tuple[Source, ...]:
 
 
 def with_values(source: Source, comparison: SourceComparison, candidate: Candidate) -> Source:
-    """Return `source` with a hash of each key-value pair added, if `candidate` can be read.
+    """Add a hash of each key-value pair to `source`, if `candidate` can be read, so that values can be compared between
+    sources.
 
-    These hashes are used to compare values between sources. A source's existing hashes (its fingerprint) are unsuitable
-    because they include revisions, so they differ if the same value was written at a different revision.
+    The hashes that the source already has cannot be used for this. They include the revision, so the same value has a
+    different hash if it was written at a different revision.
     """
 
     def read() -> array[int]:
@@ -195,11 +196,10 @@ def _source(comparison: SourceComparison, candidate: Candidate, host: str) -> So
 
 
 def _continues_held_backup(comparison: SourceComparison, candidate: Candidate) -> bool:
-    """Check whether `candidate` includes the data of a backup that is on hold because etcd lost data after it was
-    taken.
+    """Check whether `candidate` contains the data of a backup that is on hold because etcd lost data after that backup.
 
-    `candidate` supersedes such a backup, so the cluster assessment never sees the backup itself. The data loss must
-    therefore be reported through `candidate`.
+    The cluster assessment is given only `candidate`, not the backup that it supersedes. `candidate` must therefore
+    carry the information that data was lost.
     """
     held = (state for one, state in comparison.states.items() if one.is_before_proven_break)
     state = comparison.states.get(candidate)
@@ -207,10 +207,10 @@ def _continues_held_backup(comparison: SourceComparison, candidate: Candidate) -
 
 
 def _is_released(comparison: SourceComparison, candidate: Candidate) -> bool:
-    """Check whether the candidate's backup has been released, which means that it is allowed to expire.
+    """Check whether the candidate's backup is allowed to expire.
 
-    For plain snapshot files, this is not recorded and has to be inferred. A file is treated as released if this host
-    has compared it with a later backup and no backup has a retention hold.
+    Plain snapshot files do not record this. Such a file is assumed to be allowed to expire if this host has compared it
+    with a later backup and no backup has a retention hold.
     """
     backup, others = candidate.backup or candidate, comparison.reader.candidates
     if backup.kind is not Kind.FILE or backup.remembered is None or any(other.is_held for other in others):
@@ -222,11 +222,11 @@ def _is_released(comparison: SourceComparison, candidate: Candidate) -> bool:
 
 
 def _accepted_backup(comparison: SourceComparison, released: Sequence[Candidate]) -> list[Candidate]:
-    """Return the newest backup that was taken after the cluster's data was deleted intentionally.
+    """Return the newest backup of a cluster that was emptied on purpose, or an empty list if there is none.
 
-    The sources in `released` still contain the deleted keys. By allowing these sources to expire, the operator accepted
-    the deletion, so the keys must not be restored. If an earlier recovery restored the empty data, that recovery has
-    already discarded the other sources.
+    The older sources in `released` still contain the deleted keys. The operator accepted the deletion by allowing those
+    sources to expire, so the keys must not be restored. The deletion is also treated as accepted if an earlier recovery
+    restored the empty cluster, because that recovery discarded the other sources.
     """
     states = comparison.states
 
@@ -272,9 +272,10 @@ def _unreachable_histories(comparison: SourceComparison, head: Candidate) -> lis
 
 
 def _is_outdone(comparison: SourceComparison, locked: Candidate, best: Candidate) -> bool:
-    """Check whether the recovery can ignore an encrypted backup (`locked`) instead of reading it. It can if the local
-    member's WAL is complete and continues the series of backups that this backup belongs to. The recovery plan still
-    lists the backup.
+    """Check whether the recovery can skip a backup that it cannot decrypt (`locked`).
+
+    This is normally the case if the local member's WAL is complete and the member's data follows on from the same
+    series of backups. The recovery plan still lists the skipped backup.
     """
     if locked.is_before_proven_break or locked.is_before_gap or not comparison.is_own(best):
         return False

@@ -137,9 +137,9 @@ class Reader(Closing):
         self.candidates = sorted(candidates, key=lambda candidate: candidate.time or _NEVER, reverse=True)
         """The candidates, sorted newest first."""
         self.alternatives: list[Candidate] = []
-        """The recovery sources that can be used instead of the data salvaged from a corrupt data directory. Each is a
-        backup onto which the readable part of that directory's WAL is replayed. Such a source may contain keys that the
-        salvaged data is missing, and vice versa.
+        """Alternatives to the data salvaged from a corrupt data directory. Each is built by replaying the readable part
+        of the directory's WAL onto a backup. An alternative and the salvaged data may each contain keys that the other
+        is missing.
         """
         self.damaged: set[Candidate] = set()
         """The data directories that were found to be corrupt."""
@@ -192,14 +192,14 @@ class Reader(Closing):
         return state
 
     def describe(self, backup: Candidate, own: MemberFiles) -> Reading:
-        """Open `backup` as `read` does, but do not read its records yet if the recovery can be planned without them.
-        `own` contains the files of the member that is being recovered.
+        """Open `backup`, but defer reading its key-value records if the recovery can be planned without them. `own`
+        contains the files of the member that is being recovered.
         """
         return self.unread(backup, own) or self.read(backup)
 
     def unread(self, candidate: Candidate, own: MemberFiles) -> Reading | None:
-        """Open the recovery source `candidate` without reading its records. Returns None if the records have to be
-        read, or have been read already.
+        """Open `candidate` for planning without reading its key-value records. Return None if planning needs the
+        records or they have already been read.
         """
         if candidate in self._read:
             return None
@@ -381,10 +381,10 @@ class Reader(Closing):
     def _apply_log(
         self, directory: Candidate, base: Reading | None, failed: list[str], *, is_only_base: bool = False
     ) -> Reading | None:
-        """Replay the WAL of `directory` on top of the data in `base`.
+        """Replay the WAL of `directory` onto the data in `base`.
 
-        If that is not possible, try an empty database and then the backups, unless `is_only_base` is set. When a replay
-        on `base` or on a backup fails, the reason is appended to `failed`.
+        If that fails and `is_only_base` is false, try replaying it onto an empty database, and then onto the backups.
+        The reasons why `base` or a backup could not be used are appended to `failed`.
         """
         files = directory.files
         assert files is not None

@@ -52,8 +52,8 @@ BACKUPS_PER_HISTORY = 3
 """The number of recent backups to consider from each revision history. The older ones are fallbacks in case the latest
 is corrupt.
 
-The most recent backups may be extra (unscheduled) backups, which depend on the same full backup. The same number of
-regular backups is therefore always considered as well.
+This many scheduled backups are always considered too, because the most recent backups may all be unscheduled ones that
+depend on the same full backup.
 """
 
 
@@ -108,8 +108,8 @@ class Backups:
         of_spares = self._of_spares()
         histories = sorted(self._histories(), key=lambda history: history[-1].lineage not in of_spares)
         for number, history in enumerate(reversed(histories)):
-            # A released backup is one whose retention hold has been lifted. If a revision history ends with such a
-            # backup, the cluster has since moved on to a different history.
+            # If an older revision history ends with a backup whose retention hold was lifted, the cluster has abandoned
+            # that history. Use its backups only as a last resort.
             is_settled = number > 0 and history[-1].id in released
             is_settled |= self._is_old_import(history[-1]) and held.isdisjoint(point.id for point in history)
             backups = replace(
@@ -135,8 +135,8 @@ class Backups:
                     yield later
 
     def without_spares(self, *, unless: str) -> Backups:
-        """Return a copy of this list that excludes backups taken on a spare machine. `unless` is the value of --at: if
-        it refers to such a backup, that backup's series is kept.
+        """Return a copy of this list without the backups taken on spare machines. If the --at value (`unless`) selects
+        one of those backups, its chain of backups is kept.
         """
         lineages = {lineage for lineage in self._of_spares() if not lineage.startswith(unless.partition("-")[0])}
         return replace(self, points=[point for point in self.points if point.lineage not in lineages])
@@ -153,11 +153,12 @@ class Backups:
         return {point.id for point in (*history[-BACKUPS_PER_HISTORY:], *regular[-BACKUPS_PER_HISTORY:])}
 
     def _is_old_import(self, point: Manifest) -> bool:
-        """Check whether the backup `point` is an imported snapshot that is older than a backup taken by a host.
+        """Check whether the backup `point` is an imported snapshot that is older than one of the backups taken by a
+        host.
 
-        Without a private key, the backup's origin cannot be read. It is then assumed to be an import if it was not
-        compared with the previous backup. This also matches backups taken by the earliest backstay releases, which did
-        not make that comparison.
+        A backup's origin cannot be read without a private key. In that case, a backup that was not compared with its
+        predecessor is assumed to be an import. The earliest backstay releases did not compare backups, so their backups
+        can be mistaken for imports.
         """
         if point.comparison is not None or any(backup.id == point.id for backup in self.remembered):
             return False
@@ -233,8 +234,8 @@ class Backups:
         later changes unreadable, also yield a placeholder that reports the problem.
         """
         timeline = Timeline(self.repository, self.points[: self.points.index(last) + 1])
-        # A backup can be on hold because of a mass deletion. In that case, the changes archived after it are stored
-        # with the next backup, so look for them there.
+        # If this backup is on hold, for example after a mass deletion, the changes that followed it may be stored with
+        # the next backup. Look for them there.
         if backup.is_held:
             windows = (window for window in Timeline(self.repository, self.points).after(last) if window.next)
             yield from (self.candidate(State.within(window, window.end), backup) for window in windows)

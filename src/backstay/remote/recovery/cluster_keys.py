@@ -38,9 +38,9 @@ def keys_to_roll_back(hosts: Hosts, request: Request, names: Sequence[str]) -> d
 
     for member in names:
         check(member, request.public)
-    # If an encryption key is still missing, ask again with the secrets that the first request omitted. Secrets are sent
-    # to a host only in this case. The key may exist only in a backup on a host that is asked later, so a further pass
-    # rechecks the hosts that came before it.
+    # The first pass did not send the operator's secrets to the hosts. Send them only if an encryption key is still
+    # missing. Then make a final pass without them, because a key found in one host's backup may also decrypt the data
+    # on hosts that were checked earlier.
     for attempt in (request, request.public):
         for member in names:
             if any(plan.unreadable for plan in results[member].values()):

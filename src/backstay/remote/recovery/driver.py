@@ -221,10 +221,11 @@ class Driver:
     # Implementation of the `Ending` protocol.
 
     def outcome_of(self, report: ClusterReport | ClusterRollback) -> RecoverySummary | None:
-        """Return the outcome to record for a recovery or rollback, or None if the recovery had already finished.
+        """Return the outcome of a recovery or rollback for the audit log, or None if the recovery had finished before
+        this command started.
 
-        A recovery uses the outcome from the host that created the cluster. If no cluster was created, it uses the
-        outcome from the last host that joined.
+        The outcome of a recovery comes from the host that created the cluster or, if no cluster was created, from the
+        last host that joined.
         """
         if isinstance(report, ClusterRollback):
             return RecoverySummary(ROLLED_BACK)
@@ -233,10 +234,10 @@ class Driver:
         return outcome_of(report.recovered or next(reversed(report.joined), None))
 
     def record(self, entry: Entry) -> None:
-        """Record the event on every recovered host, because each may have its own repositories. Hosts still busy with
-        an interrupted step are skipped.
+        """Write the audit log entry on every recovered host, because each may have its own repositories. Hosts that are
+        still running an interrupted step are skipped.
 
-        All hosts write an identical entry under one host's name, so that a shared repository shows a single event.
+        All hosts write the same entry with the same host name, so that it appears only once in a shared repository.
         """
         names = [name for name in self._doing(Action.BOOTSTRAP, Action.JOIN) if not self._hosts[name].is_busy]
         named = replace(entry, host=next((self._parts[name].member for name in names), ""))
@@ -325,7 +326,8 @@ class Driver:
             return False
         if self._last_plan.source is None or any(map(self._is_gone, self._last_plan.hosts)):
             return False
-        # Once the new cluster has served requests, a second failure must not force a rollback that discards its writes.
+        # If the new cluster has served requests and then fails, allow a new plan. Requiring a rollback first would
+        # discard the new cluster's writes.
         has_served = any(one.has_begun and one.own.action is Action.JOIN for one in self._progress.values())
         return self._state is State.ROLLING_BACK or not has_served
 
@@ -402,8 +404,8 @@ class Driver:
         report = self._run_step(
             lambda: self._hosts[name].call(steps.join, request, url, member, files, linked, serving)
         )
-        # The tunnels between the hosts close when this command exits. The next host needs them to join, so suggest
-        # another multi-host command.
+        # The next host also needs tunnels to join, but the tunnels close when this command exits. Suggest a multi-host
+        # command, which opens them again.
         return replace(report, url=url, next_command=self._command(Command(" --resume"))) if linked else report
 
     def _close(self, plan: ClusterPlan) -> tuple[list[str], list[str]]:

@@ -77,8 +77,8 @@ def store_rollback_keys(session: Session, keys: KeyPlan) -> None:
 def _rollback_file(session: Session) -> RollbackKeyFile:
     """Return the EncryptionConfiguration file that will be in effect after a rollback.
 
-    Both the multi-host plan and this host's own recovery may have saved a copy of the file. The host's own recovery is
-    rolled back last, so its copy takes precedence.
+    There may be two saved copies: one from the multi-host plan and one from this host's own recovery. The host's copy
+    takes precedence because it is restored last.
     """
     journal = current_journal(session)
     own = [recovery.path.parent for recovery in journal.recoveries(session)]

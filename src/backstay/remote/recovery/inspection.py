@@ -99,7 +99,8 @@ def inspect_host(session: Session, request: Request, name: str) -> HostState:
     stamp, status = stamp_of(facts.data_directory), _watch(session, facts, ELECTION_SECONDS, partial(_may_elect, facts))
     serves = status is Status.SERVES
     line = inspect_member(facts, stands_by=False, progress=here.tools.progress)
-    # Check the WAL only if the member has data. A wiped member's WAL cannot show that no writes were lost.
+    # Check the WAL for completeness only if the member has data. A wiped member's WAL is no evidence that all writes
+    # have survived.
     if line.data == IN_USE and stored(facts.data_directory).revision > FIRST_REVISION:
         line = replace(line, has_whole_log=not why_log_may_be_cut(wal_directory_of(facts), may_be_restored=True))
     files = files_of_member(facts.etcd)
@@ -132,8 +133,8 @@ def find_refusal(session: Session, request: Request) -> str:
 def wait_for_kubectl(session: Session, request: Request, unrouted: str) -> str:
     """Wait for kubectl to work on this host after a recovery, and return the reason if it does not.
 
-    `unrouted` is an API server address that has already been reported as not reaching the cluster. If kubectl uses that
-    address, the check is skipped.
+    The wait is skipped if kubectl uses the API server address `unrouted`, because the operator has already been warned
+    that this address does not reach the cluster.
     """
     return replace(this_host(session, request), unrouted=unrouted).wait_for_kubectl()
 
@@ -222,8 +223,8 @@ def list_sources(session: Session, request: Request, member: MemberState, reads_
 
 
 def _locked_base(comparison: SourceComparison, member: MemberState, sources: list[Source]) -> list[Source]:
-    """Return a placeholder for a recovery source that cannot be examined without a private key: an encrypted backup
-    with the member's WAL replayed onto it. Return an empty list if no encrypted backup is needed.
+    """Return a placeholder recovery source if the member's WAL may have to be replayed onto a backup that cannot be
+    read without a private key. Otherwise, return an empty list.
     """
     lacks_key = any(isinstance(comparison.reader.known(one), LOCKED) for one in comparison.reader.candidates)
     if not lacks_key or member.log.last == NO_ENTRY or any(source.is_complete for source in sources):

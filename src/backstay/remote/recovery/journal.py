@@ -1,9 +1,9 @@
 """Stores a multi-host recovery plan in a journal on each host once the operator has confirmed it. The recovery can then
 be resumed or rolled back from any machine (docs/formats/hosts.md).
 
-This journal does not record the individual steps, which each host writes to its own recovery journals. Instead, its
-first line identifies the host's last recovery journal from before the plan. All later recovery journals belong to the
-plan.
+The individual steps are recorded separately, in each host's own recovery journals. To show which of them belong to the
+plan, the first line of the plan's journal identifies the host's last recovery journal before the plan started. All
+later ones belong to the plan.
 """
 
 from collections.abc import Collection
@@ -78,8 +78,8 @@ def state_of_all(states: set[State]) -> State:
 
 
 def unfinished_work(progress: Collection[HostProgress]) -> Unfinished | None:
-    """Return the type of work that remains in a plan, given each host's progress. Returns None if the plan is complete,
-    or if a join cannot be resumed and needs a new plan.
+    """Return the operation that the hosts have yet to finish: a recovery, a join or a rollback. Return None if the plan
+    is complete, or if a join has failed permanently and needs a new plan.
     """
     state = state_of_all({one.state for one in progress})
     if state is State.ROLLING_BACK:

@@ -32,11 +32,11 @@ def back_up_hosts(hosts: Hosts, names: Sequence[str], request: Request) -> tuple
 def start_new_backups(
     hosts: Hosts, new: Sequence[str], identities: Sequence[str], variables: Mapping[str, str], now: datetime
 ) -> str:
-    """Configure backups on the `new` hosts, using the recovery kits in `identities`, and return a note describing the
-    result.
+    """Configure backups on the `new` hosts, using the recovery kits in `identities`, and return a message that
+    describes the result.
 
-    Errors are reported in the note instead of being raised, because the cluster itself is working. The new hosts
-    receive the storage credentials of a surviving host. If there are none, they receive the credentials in `variables`.
+    The cluster itself is working, so errors are reported in that message instead of being raised. The new hosts receive
+    the storage credentials of a surviving host, with `variables` as a fallback.
     """
     names = ", ".join(new)
     command = suggest(OWN, "backstay deploy systemd {} --start --root-key KIT", hosts.option)

@@ -137,8 +137,10 @@ def is_entry_of(entry: Member, member: MemberState) -> bool:
 
 
 def _with_hashes(hosts: Hosts, request: Request, cluster: Mapping[str, HostState]) -> dict[str, HostState]:
-    """Return the members of a running cluster, each with its hash at the highest revision that any of them reported. A
-    member that has not reached that revision may have no hash. The result is empty if there is nothing to compare.
+    """Ask each member of a running cluster to hash its data at the highest revision that any member reported, and
+    return the updated states.
+
+    A member that is lagging may have no hash. The result is empty if there is nothing to compare.
     """
     revision = max(state.member.revision for state in cluster.values())
     if len(cluster) < 2 or not revision:
@@ -148,10 +150,10 @@ def _with_hashes(hosts: Hosts, request: Request, cluster: Mapping[str, HostState
 
 
 def _with_later_logs(hosts: Hosts, request: Request, serving: Mapping[str, HostState]) -> dict[str, HostState]:
-    """Return the `serving` members with their last Raft log entries refreshed.
+    """Query the healthy members again for their last Raft log entry, and return the updated states.
 
-    A slow member responds last and includes entries written in the meantime, so it would otherwise appear to be ahead
-    of the others.
+    The slowest member responded last to the first query, when the log had already grown. Without a second query, it
+    would appear to be ahead of the others.
     """
     ends = hosts.run(lambda host: host.call(read_log_end, request), serving)
     logs = {name: one.member.log._replace(last=max(one.member.log.last, ends[name])) for name, one in serving.items()}

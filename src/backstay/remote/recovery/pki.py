@@ -63,10 +63,10 @@ def check_hosts(hosts: Hosts, request: Request, names: Iterable[str]) -> ClientA
 
 
 class LaterPki:
-    """Restores the backed-up certificates and keys after a recovery that did not install them. `plan` is None if no
-    host needs them.
+    """Installs the backed-up certificates and keys as a separate step, if the recovery did not install them. `plan` is
+    None if no host needs them.
 
-    The constructor raises `MembersUnaccounted`, `RepairRefused` or `StartPrevented` if they cannot be restored.
+    The constructor raises `MembersUnaccounted`, `RepairRefused` or `StartPrevented` if they cannot be installed.
     """
 
     def __init__(self, hosts: Hosts, request: Request) -> None:

@@ -29,7 +29,7 @@ class PkiDecision:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PkiDecider:
-    """Decides which CAs to use on the hosts that already have an installation (`installed`). New machines receive their
+    """Decides which CAs to use on the hosts that already have a control plane installed. New machines receive their
     files from the host that bootstraps the recovered cluster.
     """
 

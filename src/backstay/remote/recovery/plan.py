@@ -73,14 +73,14 @@ class RemovedMember:
 class ClusterPlan:
     """The plan for a multi-host recovery.
 
-    If `source` is None, the cluster is still running. The other hosts then join it through the member `join_id` at
+    If `source` is None, the cluster is still running, and the other hosts join it through the member `join_id` at
     `join_url`.
 
-    `replaces_serving` lists the members that are serving data that the plan replaces, and the members that have writes
-    missing from the result. If there are any, the user must confirm by typing a member name.
+    `replaces_serving` lists the members whose data is at risk, because they are still serving it or it contains writes
+    that would be lost. If there are any, the user must confirm by typing a member name.
 
-    `has_open_break` means that there is unresolved evidence of data loss in the cluster (a history break). Joining the
-    hosts does not resolve it.
+    `has_open_break` is true if there is unresolved evidence that the cluster has lost data. Adding the hosts to the
+    cluster does not resolve that problem.
     """
 
     id: str
@@ -106,10 +106,10 @@ class ClusterPlan:
     this field.
     """
     keeps_served_data: bool = False
-    """Whether the member on the host that creates the new cluster was serving requests when the plan was made.
+    """Whether the member that creates the new cluster was serving requests when the plan was made. This is recorded
+    because it cannot be determined once the member has been stopped.
 
-    If so, a recovery from that member's own data uses the data exactly as the member served it. The plan records this
-    because it cannot be determined after the member has been stopped.
+    If it was, a recovery from that member's data directory keeps exactly the data that clients could read from it.
     """
     unreadable: tuple[str, ...] = ()
     """Human-readable descriptions of the values that an API server will be unable to decrypt."""
@@ -125,12 +125,11 @@ class ClusterPlan:
 
     @property
     def accounted_for(self) -> tuple[str, ...]:
-        """The members that cannot start a competing cluster, either because they are lost or because this command has
-        locked their host.
+        """The names and peer URLs of the members that cannot start a competing cluster, because they are lost or this
+        command has locked their host.
 
-        Each host is listed by its peer URLs as well as its member name, because the name is not enough if the member
-        never started or was rebuilt under another name. etcd's default peer URL is left out because it does not
-        identify a host.
+        Peer URLs are needed to recognise a member that never started or was rebuilt under another name. etcd's default
+        peer URL is omitted because it does not identify a host.
         """
         urls = (url for host in self.hosts for url in host.peer_urls if url != DEFAULT_PEER_URLS)
         return (*self.gone, *(host.member for host in self.hosts), *urls)

@@ -121,8 +121,8 @@ class Planner:
             lambda host: host.call(has_changed, request, seen[host.name].stamp, state.is_empty(seen[host.name].member)),
             replaced,
         )
-        # Also check that the members that keep running have not lost data. The plan relies on that data, because the
-        # joining members were compared with it to rule out data loss.
+        # Also check that the members that keep running have not lost data since planning. The plan is safe only because
+        # their data was compared with the data that the joining members will discard.
         kept = [part.host for part in plan.doing(Action.KEEP) if part.member]
         answers |= self._hosts.run(
             lambda host: host.call(has_gone_back, request, seen[host.name].stamp, seen[host.name].member.revision), kept
@@ -200,8 +200,8 @@ class Planner:
         return verdict.sources[answer]
 
     def _places_of(self, wanted: SourceOptions) -> tuple[list[str], SourceOptions]:
-        """Return the hosts to search for the source, best first, and the source's options. `--from HOST:SOURCE`
-        restricts the search to one host.
+        """Return the hosts on which to look for the recovery source, in order of preference, and the options that
+        select the source. `--from HOST:SOURCE` restricts the search to one host.
         """
         state = self._seen.state
         ends = {member.host: member.log.last for member in state.members}
@@ -221,8 +221,10 @@ class Planner:
     # Join plans and bootstrap plans
 
     def _plan_named(self, places: Sequence[str], wanted: SourceOptions) -> ClusterPlan:
-        """Plan a recovery from a source that the operator specified. If the source is a member's own data and a running
-        cluster already has that data, nothing is restored and the other hosts join that cluster.
+        """Plan a recovery from a source that the operator specified.
+
+        If the source is a member's data directory and a running cluster already has that data, there is nothing to
+        restore. The other hosts then join that cluster.
         """
         state = self._seen.state
         own = state.data_of(state.member_on(places[0]))
@@ -266,8 +268,8 @@ class Planner:
         return self._preview_others(plan, kept.host, BEST_SOURCE)
 
     def _plan_bootstrap(self, places: Sequence[str], wanted: SourceOptions, *, is_named: bool) -> ClusterPlan:
-        """Plan the creation of a new cluster from the requested recovery source. `places` lists the candidate hosts,
-        and the cluster is created on the one that `_find_founder` selects.
+        """Plan the creation of a new cluster from the requested recovery source. `_find_founder` selects the host that
+        creates it from the hosts in `places`.
         """
         founder, (preview, exact, has_own_log, keys, _, _) = self._find_founder_with_keys(places, wanted)
         self.keys = {name: planned for name, planned in keys.items() if planned.text}
@@ -302,8 +304,8 @@ class Planner:
             omissions=self._pki.omissions,
             is_reinstalled=preview.is_reinstalled,
         )
-        # If the CA differs from the one in the backup, an unused cluster is a reinstallation that replaced the
-        # backed-up cluster. This holds even if no host has recorded a data loss (history break).
+        # If the cluster is unused and its CA differs from the backup's, Kubernetes was reinstalled after the backup.
+        # Its members can then be replaced without confirmation, even if no host has recorded a data loss.
         in_use = tuple(member for member in members if not (preview.is_reinstalled and state.is_unused(member)))
         plan = self._guarded(plan, state, in_use, ())
         if verdict.newer is not None:
@@ -315,8 +317,8 @@ class Planner:
         return self._preview_others(plan, founder, source.options)
 
     def _guarded(self, plan: ClusterPlan, state: ClusterState, replaced: Members, kept: Members) -> ClusterPlan:
-        """Check `plan` for data loss and run the preflight checks. Return the plan with a list of the members that the
-        operator must confirm by name before they are replaced. Raises `StartPrevented` if a preflight check fails.
+        """Run the preflight checks for `plan`, and add the members that may be replaced only after the operator has
+        confirmed the data loss. Raises `StartPrevented` if a preflight check fails.
         """
         settings = {name: host.settings for name, host in self._seen.hosts.items()}
         for name, host in self._pki.restored.items():
@@ -517,10 +519,10 @@ def _locked_in(verdict: Verdict) -> list[Source]:
 
 
 def _source_of(preview: RecoverPlan, state: ClusterState, founder: str, *, has_own_log: bool) -> Source:
-    """Describe the data that the first host of the recovered cluster plans to restore, as a `Source`.
+    """Return a `Source` that describes the data from which the new cluster will be created.
 
-    The result is never marked as a member's own data. Otherwise, it could be mistaken for the data of a cluster that
-    can keep running.
+    The source is never marked as a member's current data, because the assessment could then wrongly conclude that the
+    existing cluster can keep running.
     """
     member: MemberState = state.member_on(founder)
     own = state.data_of(member)

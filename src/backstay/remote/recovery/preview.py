@@ -68,10 +68,11 @@ def preview_bootstrap(
     selection: str,
     api_servers: Mapping[str, HostKeys],
 ) -> Preview:
-    """Preview this host's recovery plan, assuming that the hosts in `seen` have already stopped. Raises the same errors
-    as a single-host `recover`.
+    """Preview this host's recovery plan, assuming that the other hosts (`seen`) have already stopped. Raises the same
+    errors as a single-host `recover`.
 
-    In suggested commands, this host is called `member.host`, and the options in `selection` identify the cluster.
+    Any commands suggested to the operator refer to this host as `member.host` and include the command-line options in
+    `selection`, which identify the cluster.
     """
 
     def command_for(choice: SourceOptions) -> Command:
@@ -133,8 +134,8 @@ def preview_host(
 
 
 def read_files(session: Session, request: Request, source: SourceOptions) -> tuple[CompanionFile, ...]:
-    """Return the certificates and manifests to install on new hosts. They are read from this host, unless it is also
-    new, in which case they are read from `source`.
+    """Return the certificates and manifests to install on new hosts. They are copied from this host or, if this host is
+    new too, from the recovery source.
     """
     here = this_host(session, request)
     if layout := layout_of(HostFiles(session.host.root), here.discover()):
@@ -162,8 +163,8 @@ def bootstrap_options(
 
 
 def refuse_missing_members(facts: RecoverFacts, accounted_for: Collection[str]) -> None:
-    """Raise an error if members on other hosts are running or could restart and bring the old cluster back. Each host
-    in `facts.seen` is treated as having agreed that this host bootstraps the new cluster.
+    """Raise an error if members on other hosts are running or could restart and bring the old cluster back. The hosts
+    in `facts.seen` are assumed to have agreed to stay stopped while this host creates the new cluster.
     """
     is_pod = facts.etcd.kind is InstallationKind.STATEFULSET
     include = "scale the StatefulSet up to include all members" if is_pod else "add their hosts to --hosts"

@@ -24,8 +24,8 @@ from backstay.verdict.state import MemberState, Source, Status
 
 @dataclass(frozen=True, slots=True)
 class Refusals:
-    """Builds the errors with which `recover` refuses to act on a set of hosts, including the commands that they
-    suggest. `gone` contains the --gone values as the user typed them.
+    """Builds the errors, with suggested commands, that `recover` reports when it refuses to act on a set of hosts.
+    `gone` contains the --gone values as the user typed them.
     """
 
     hosts: Hosts

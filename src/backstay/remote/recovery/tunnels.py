@@ -26,11 +26,11 @@ def offer_etcd(session: Session, request: Request) -> None:
 
 @contextmanager
 def tunnels_to(members: Sequence[str], session: Session, url: str, begun: JoinPlan | None) -> Iterator[tuple[str, ...]]:
-    """Open a tunnel to each of `members` and yield the tunnels' local URLs. If there are no members, yield only `url`.
-    This runs on the joining host and may raise `HostRefused`.
+    """Open a tunnel from the joining host to each of `members`, and yield the tunnels' local URLs. If there are no
+    members, yield only `url`. May raise `HostRefused`.
 
-    When an interrupted join is resumed, `begun` is its plan. That plan already records the tunnel URLs, so the tunnels
-    are reopened on the same ports.
+    To resume an interrupted join, pass its plan as `begun`. The tunnels are then reopened on the same ports, because
+    the plan already contains their URLs.
     """
     if not members:
         yield (url,)

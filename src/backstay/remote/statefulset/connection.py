@@ -249,8 +249,8 @@ class _Connector:
         return session, text(pod, "spec", "nodeName")
 
     def _require_volume(self, name: str) -> None:
-        """Raise `LayoutUnsupported` if the Job needs the pod's data and that data is on ephemeral storage, because a
-        Job would see only its own empty directory.
+        """Raise `LayoutUnsupported` if the Job needs etcd's data but the pod keeps it on ephemeral storage. That
+        storage is private to the pod, so the Job would see only an empty directory.
         """
         if self._needs_volumes and not self._set.claims_of(name) and ends_with_pod(self._set, name):
             raise errors.LayoutUnsupported(
@@ -361,8 +361,8 @@ class _Connector:
         others = set(self._set.pod_names) - {name}
         endpoints = self._job.cronjob.endpoints if self._job.cronjob else ()
         service = text(self._set.manifest, "spec", "serviceName")
-        # The Job can see a hostPath volume only on the pod's node, and the pod may move to another node after a
-        # recovery scales the StatefulSet down.
+        # Do not use hostPath volumes for a recovery. They are tied to the pod's current node, and the pod may move to
+        # another node after the recovery scales the StatefulSet down.
         sees_node = not self._is_recovery and bool(text(self._pods[name], "spec", "nodeName"))
         host_paths = self._set.host_paths() if sees_node else []
         mounts = mappings(etcd, "volumeMounts")

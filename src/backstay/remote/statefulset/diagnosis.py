@@ -87,7 +87,9 @@ def _diagnose_without_jobs(volumes: Volumes, skipped: tuple[str, ...], now: floa
 
 
 def _with_pod_facts(rows: Sequence[HostDiagnosis], volumes: Volumes, now: float) -> list[HostDiagnosis]:
-    """Add information from the API server to each row's fact sheet, and label the sheet's columns with pod names."""
+    """Add information from the API server to the observations that `doctor` prints for each pod, and label the
+    observations with pod names instead of member names.
+    """
     statefulset = volumes.statefulset
     pods = {row.member: row.host for row in rows if row.member}
     completed = []
@@ -119,16 +121,16 @@ def _diagnose_in_jobs(
     diagnosis = with_stalls(diagnosis, partial(_inspect_pod_command, volumes), skipped)
     if diagnosis.cause in (NONE, *_TASKS) or diagnosis.next_command:
         return diagnosis
-    # There is no specific remedy to suggest. Mark the fault as a symptom, which makes doctor display the collected
-    # facts (the fact sheet).
+    # There is no specific remedy to suggest. Mark the fault as a symptom so that `doctor` prints its table of raw
+    # observations.
     return replace(diagnosis, fault=Fault(link=Link.PROCESS, role=Role.SYMPTOM))
 
 
 def with_removal(row: HostDiagnosis, rows: Sequence[HostDiagnosis]) -> HostDiagnosis:
-    """Return `row` marked as a removed member if none of the healthy pods lists it. A removed follower may not know
-    that it was removed.
+    """Update a pod's diagnosis (`row`) if its member has been removed from the cluster. A removed follower may not know
+    this itself, so the member lists of the healthy pods are checked.
 
-    The row is unchanged if the pod is serving requests, could not be examined or has a deeper root cause.
+    The diagnosis is unchanged if the pod is serving requests, could not be examined or has a more fundamental problem.
     """
     lists = [other.members for other in rows if other.state == SERVES and other.members]
     is_unlisted = bool(lists) and all(row.member not in listed and len(listed) < len(rows) for listed in lists)
@@ -178,8 +180,8 @@ def _with_log(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
 
 
 def _inspect_pod_command(volumes: Volumes, row: HostDiagnosis, diagnosed: DiagnosedCause) -> str:
-    """Return a `kubectl describe pod` command, which shows the pod's limits, node and PVC. A command for the pod's log
-    is not needed, because the log is already among the observations that `doctor` prints.
+    """Return a `kubectl describe pod` command, which shows the pod's limits, node and PVC. There is no need to suggest
+    `kubectl logs`, because `doctor` already reports what it found in the log.
 
     Returns "" if the problem is caused by client requests or its cause is unknown.
     """
@@ -222,8 +224,8 @@ def _for_pod(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
 def _task_for_pod(row: HostDiagnosis) -> str:
     """Return the advice for a failing pod.
 
-    If a pod's data is intact, only Kubernetes can explain why the pod is not running. The default advice therefore
-    refers to the items that `doctor` highlights in its fact sheet.
+    If the pod's data is intact, the reason why it is not running must be found in Kubernetes. The default advice
+    therefore points to the observations that `doctor` has highlighted.
     """
     is_whole = row.seen is not None and row.seen.data is Data.WHOLE
     intact = f". The data of {row.host} is intact, so do not delete its PVC" if is_whole else ""

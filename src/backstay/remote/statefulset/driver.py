@@ -31,7 +31,9 @@ from backstay.verdict.source_options import SourceOptions
 
 _PIECE_BYTES = 1 << 20
 _DURING_RESTART = (*UNANSWERED, errors.JoinRefused)
-"""The errors that can occur while a member restarts. A join is refused while another member is not responding."""
+"""The errors that can occur while a member restarts. `JoinRefused` is included because no member can join while another
+is not responding.
+"""
 _OLDEST_IMAGE = (3, 6)
 """The earliest etcd version whose Bitnami image may contain the startup script described in `login_notices`."""
 
@@ -166,12 +168,12 @@ class StatefulSetDriver(Driver):
 
 
 def login_notices(first_pod: str, image: str) -> list[str]:
-    """Return a warning for a plan that starts `first_pod` with a Bitnami password but without ETCDCTL_USER, unless the
-    tag of `image` is older than `_OLDEST_IMAGE`.
+    """Return a warning that `first_pod` may fail to start because it has a Bitnami password but no ETCDCTL_USER. Images
+    older than `_OLDEST_IMAGE` are not affected.
 
-    When a password is set, Bitnami's latest startup script lists the members without authenticating and exits if etcd
-    refuses. Setting ETCDCTL_USER fixes this but breaks the older scripts, which pass --user. backstay cannot tell which
-    script an image contains, so it neither rejects the plan nor sets the variable.
+    Bitnami's latest startup script lists the members without authenticating, and exits if etcd refuses. Setting
+    ETCDCTL_USER fixes this but breaks the older scripts, which pass --user. backstay cannot tell which script an image
+    contains, so it only warns and does not set the variable.
     """
     tag = image.partition("@")[0].rpartition("/")[2].partition(":")[2]
     if "." in tag and version_numbers(tag) < _OLDEST_IMAGE:

@@ -122,8 +122,8 @@ def probe_job(statefulset: StatefulSet, name: str, running: JsonObject | None, o
 def _security_context(pod: JsonObject, etcd: JsonObject, status: JsonObject) -> JsonObject:
     """Return the security context that runs the Job as etcd's user.
 
-    If the user is set only in etcd's image and the kubelet does not report it, the Job runs as root and assigns new
-    files to the previous owner. This fallback is not used if `runAsNonRoot` is set.
+    That user is unknown if only the image specifies it and the kubelet does not report it. The Job then runs as root,
+    unless `runAsNonRoot` forbids this, and gives new files the same owner as the old ones.
     """
     context = mapping(etcd, "securityContext")
     effective = mapping(pod, "spec", "securityContext") | context

@@ -179,8 +179,8 @@ def _note_of(manifest: JsonObject) -> JsonObject:
 def _strategy_of(manifest: JsonObject) -> JsonObject:
     """Return the updateStrategy that was in effect before the replacement."""
     present = mapping(manifest, "spec", "updateStrategy") or {"type": "RollingUpdate"}
-    # The replacement switches to OnDelete. Any other strategy means that it has not started, or that an operator has
-    # since changed the strategy.
+    # Replacing a member sets the strategy to OnDelete. If it is anything else, the replacement has not started or an
+    # operator has changed the strategy since, so use the current value.
     if present["type"] != _ON_DELETE["type"]:
         return present
     return mapping(_note_of(manifest), "strategy") or present

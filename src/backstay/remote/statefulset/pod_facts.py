@@ -1,4 +1,6 @@
-"""Builds the fact sheet cells for a pod from API server data, without needing a Job or access to the volume."""
+"""Collects the observations that `doctor` prints for a pod, using only the API server. This does not require a Job or
+access to the volume.
+"""
 
 import contextlib
 from collections.abc import Mapping
@@ -90,8 +92,8 @@ def place_of_data(statefulset: StatefulSet, name: str) -> str:
 
 
 def metrics_cells(statefulset: StatefulSet, name: str, now: float) -> list[Cell]:
-    """Return fact sheet cells built from the member's metrics. They are fetched through the API server's proxy, which
-    has no client certificate for etcd.
+    """Return the observations that `doctor` derives from the member's metrics. The metrics are fetched through the API
+    server's proxy, so they are available only if etcd does not require a client certificate for them.
     """
     metrics = Metrics(_read_metrics(statefulset, name))
     member_id = next(iter(metrics.label_values("etcd_server_id", "server_id")), "")

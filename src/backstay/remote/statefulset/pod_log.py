@@ -19,7 +19,9 @@ _ORDERLY_STATUSES = (0, 143)
 
 
 def read_pod_log(statefulset: StatefulSet, pod: str, now: float) -> RecentLog | None:
-    """Return the pod's recent log, or None if the user cannot read it and the pod's status does not show a crash."""
+    """Return the events from the pod's recent log. If the log cannot be read, a crash shown in the pod's status is
+    still reported. Return None if neither is available.
+    """
     status = statefulset.status_in(statefulset.pod(pod))
     restarts = status.get("restartCount", 0)
     earlier = log_lines(statefulset, pod, previous=True) if restarts else []

@@ -56,8 +56,8 @@ def row_from_status(name: str, volumes: Volumes, now: float) -> HostDiagnosis:
 
 
 def with_lost_data(rows: Sequence[HostDiagnosis], volumes: Volumes) -> list[HostDiagnosis]:
-    """Update the diagnosis of each pod that lost its data because it was recreated with ephemeral storage. The loss is
-    only reported here if a majority of the pods are ready.
+    """Update the diagnosis of each pod whose data was on ephemeral storage and was lost when the pod was recreated.
+    This function reports the loss only if a majority of the pods are still ready.
     """
     statefulset = volumes.statefulset
     lost = pods_without_data(statefulset)

@@ -175,10 +175,10 @@ class Replacement:
 def plan_replacement(
     statefulset: str, pod: str, members: Mapping[str, PodMember], *, runs: bool = False
 ) -> ReplacementPlan:
-    """Plan the replacement of the member in `pod`, given the `members` of all pods. Raises `JoinRefused` if the member
-    cannot be replaced.
+    """Plan the replacement of the etcd member in `pod`. `members` maps each pod to the state of its member. Set `runs`
+    if etcd is running in `pod` and has not reported missing data.
 
-    Set `runs` to True if etcd is running in `pod` and has not reported missing data.
+    Raises `JoinRefused` if the member cannot be replaced.
     """
     own = members[pod].state
     others = {name: member.state for name, member in members.items() if name != pod}

@@ -34,8 +34,8 @@ def without_pods(target: Target, statefulset: StatefulSet) -> ClusterDiagnosis:
 
 
 def with_missing_replicas(diagnosis: ClusterDiagnosis, target: Target, statefulset: StatefulSet) -> ClusterDiagnosis:
-    """Replace `diagnosis` if some etcd members have no pod. This problem takes priority over others because `recover`
-    cannot run without the volumes of all members either.
+    """Replace `diagnosis` if some etcd members have no pod. This problem must be fixed before any other, because
+    `recover` needs the volumes of all members.
     """
     rows = diagnosis.hosts
     serving = [row for row in rows if row.state == SERVES]

@@ -116,9 +116,8 @@ class StatefulSet:
         return [volume["name"] for volume in mappings(self.template, "spec", "volumes") if "hostPath" in volume]
 
     def count_claimed_pods(self) -> int:
-        """Return the number of the StatefulSet's pods that are assumed to have PVCs. This includes all current
-        replicas. A scale-down can leave PVCs behind, so the next ordinals are counted too, up to the first one without
-        PVCs.
+        """Count the StatefulSet's pods that are assumed to have PVCs: all current replicas, plus the pods whose PVCs
+        remain after a scale-down. Counting stops at the first higher ordinal that has no PVC.
         """
         count = self.replicas
         while self.left_claims(self._pod_name(count)):
@@ -196,8 +195,8 @@ def words_of(container: JsonObject) -> tuple[str, ...]:
 
 
 def is_on_lost_node(pod: JsonObject | None, node: JsonObject | None) -> bool:
-    """Check whether the kubelet of `pod` has stopped reporting. If `node` is unavailable, this is inferred from an
-    eviction that has not completed.
+    """Check whether the kubelet that runs `pod` has stopped reporting. If the Node object cannot be read, check instead
+    whether the pod is stuck in an eviction.
     """
     if conditions := mappings(node, "status", "conditions"):
         return any((one["type"], one["status"]) == ("Ready", "Unknown") for one in conditions)

@@ -118,7 +118,8 @@ def open_batch(
 def require_chain_content(chain: Sequence[Batch], reads_at_once: int) -> None:
     """Verify the records of consecutive archive batches. Raises `ObjectDamaged` on a mismatch.
 
-    Each batch's signed metadata contains the SHA-256 of the previous file, so only the last batch has to be decoded.
+    Only the last batch has to be decoded. The others are verified by their SHA-256, because each hash is included in
+    the signed metadata of the next batch.
     """
     for call in ahead((batch.reader.authenticate for batch in chain[:-1]), reads_at_once):
         call()

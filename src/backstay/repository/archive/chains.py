@@ -1,16 +1,16 @@
-"""Assembles the archive batches that follow a backup into a chain covering every later revision in the change archive.
+"""Links the files (batches) of the change archive into a chain of consecutive revisions that starts at a backup.
 
     backup at 100    L(100,140]    L(140,140]    L(140,205]    ...
 
 A chain ends at the first missing, corrupt or forged batch, and `Chain.problem` gives the reason. Later points in time
 cannot be restored from these batches.
 
-Up to version 0.10.0, a host that had been reverted or had lost its spool started a second chain after the same backup.
-The two branches of such a fork may contain different changes at the same revisions, so each is treated as a separate
-restorable chain.
+Up to version 0.10.0, a host started a second chain after the same backup if it had been reverted or had lost the
+batches waiting for upload. The two chains may contain different changes at the same revisions, so each can be restored
+separately.
 
-A batch signed by a revoked key is accepted only if the root key confirmed it at the time of revocation or an accepted
-batch follows it. An attacker with the revoked key cannot forge either.
+A batch signed with a revoked key is accepted in only two cases: the root key confirmed it at the time of revocation, or
+an accepted batch follows it. An attacker with the revoked key cannot forge either.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -154,9 +154,10 @@ def _continuous(path: Sequence[Batch], revision: int) -> list[Batch]:
 
 
 def _swapped(by_hash: Mapping[str, Batch]) -> errors.BackstayError | None:
-    """Return an error if a batch has been overwritten with another batch's content, otherwise None.
+    """Detect whether one batch has been overwritten with another batch's content, by checking that linked batches have
+    consecutive revisions. Return the error, or None.
 
-    Checking the SHA-256 in each name would also detect this, but would require reading every large batch in full.
+    Verifying the SHA-256 in each name would also detect this, but would require reading every large batch in full.
     """
     for batch in by_hash.values():
         previous = by_hash.get(batch.notes.before)

@@ -28,8 +28,8 @@ from backstay.repository.compression import pack, unpack
 
 _LIMIT_BYTES = 256 << 20
 _BATCHES_PER_ENTRY = 256
-"""The interval, in archive batches, at which cache entries are kept. It is large enough for a week of changes to fit in
-the cache, and small enough for every restore point to have an entry nearby.
+"""The number of archive batches between two retained cache entries. With a smaller interval, a week of changes might
+not fit in the cache. With a larger one, a restore would have to decode more batches after the nearest entry.
 """
 _NONCE_BYTES = 12
 _KEY_BYTES = 32

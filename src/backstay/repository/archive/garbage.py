@@ -23,12 +23,11 @@ _CLOCKS_DIFFER = timedelta(days=2)
 def garbage_batches(
     repository: Repository, catalogue: Catalogue, stored: Sequence[Blob], candidates: Sequence[Blob]
 ) -> dict[str, list[Blob]]:
-    """Return the archive batches in `candidates` that are no longer needed, grouped by the ID of the backup that they
-    follow.
+    """Return the archive batches in `candidates` that are no longer needed, grouped by the ID of the preceding backup.
+    `stored` lists the repository's objects under `runs/` and may also include the manifests.
 
-    `stored` lists the repository's objects under `runs/` and may also include the manifests. Without a private key, the
-    only batches that can be recognised as unneeded are those that follow a backup whose revision history has been
-    pruned.
+    Without a private key, a batch can be identified as unneeded only if the revision history of the preceding backup
+    has been pruned.
     """
     archive = ArchiveReader(repository, catalogue.points, stored)
     found: dict[str, list[Blob]] = {}
@@ -61,8 +60,8 @@ def _garbage_of(
         return root in with_history and (root not in points or archive.needs_batches(points[root]))
 
     def is_before_all(batch: Blob) -> bool:
-        """Check whether an archive batch is days older than all backups that still have their revision history. Both
-        the date in the batch's name and its modification time in storage must show this.
+        """Check whether an archive batch was written days before the oldest backup that still has its revision history.
+        This must be true of both the date in the batch's name and its modification time.
         """
         day = object_names.run_day(batch.name)
         return (

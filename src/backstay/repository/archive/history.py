@@ -27,8 +27,8 @@ class Archived(NamedTuple):
                 yield from (record for record in batch.reader.records() if start < record.main <= end)
 
     def notes(self, lineage: str, root: int, start: int, end: int, records: int) -> Notes:
-        """Build the signed metadata for a backup that contains every record in this revision range. `records` is the
-        number of those records. The timestamps and leases are collected from the archive batches.
+        """Build the archive metadata for a backup that stores all changes in this revision range. `records` is the
+        number of changes. The timestamps and leases are copied from the archive batches.
         """
         own = [batch.notes for batch in self.batches if batch.notes.start <= end]
         # Keep the timestamps in recorded order, because the host's clock may have been set back.

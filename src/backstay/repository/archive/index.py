@@ -1,10 +1,10 @@
-"""Finds the archive batches that follow a backup by their names. Modification times are not used because copying and
-incorrect clocks change them.
+"""Finds the archive batches that follow a backup, using their file names. Modification times are not used because
+copying and incorrect clocks change them.
 
-A batch's name identifies its backup. Version 0.2 used the date instead, so the backup of such a *dated* batch can be
-determined only from its metadata. A repository may contain hundreds of thousands of dated batches, so only the days
-between the backup and the next one are read in full. A few batches from each other day are sampled in case the
-archiver's clock was wrong.
+A batch's name normally identifies the preceding backup. Version 0.2 named batches by date instead, so these *dated*
+batches must be opened to find their backup. There may be hundreds of thousands of them, so all batches are opened only
+for the days between the backup and the next one. For every other day, a few batches are sampled in case the archiver's
+clock was wrong.
 """
 
 from collections import defaultdict
@@ -36,10 +36,10 @@ _LOG = f"/{ObjectClass.LOG.label}/"
 
 
 class IntactEnd(NamedTuple):
-    """The point up to which the change archive after a backup is intact.
+    """The end of the intact part of the change archive after a backup.
 
-    `second` is the last timestamp in the intact batches, or 0 if there is none. `broken` is the number of the first
-    missing or corrupt batch, or 0 if there is none.
+    `second` is the last timestamp in that part. `broken` is the number of the first missing or corrupt batch. Each is 0
+    if there is none.
     """
 
     second: int
@@ -84,8 +84,8 @@ class BatchIndex:
         """Return the archive batches that follow the backup `point`. `until` is the time at which they are expected to
         end.
 
-        If a batch is named by date and cannot be read, it is unknown which backup it follows. Such batches are included
-        if their date falls between the backup and `until`.
+        An old-style batch has only a date in its name, so its backup is unknown if the batch cannot be read. Such a
+        batch is included if its date falls between the backup and `until`.
         """
         found = [blob for _, blob in self._numbered.get(point.sequence, ())]
         first, last = _day(point.time), _day(until)
@@ -98,8 +98,8 @@ class BatchIndex:
         return found
 
     def dated(self, sha256: str) -> Blob | None:
-        """Look up an archive batch by the hash in its name, or return None. This covers only batches with old-style
-        names, which contain a date, and finds them whatever that date is.
+        """Look up an old-style archive batch (one named by date) by the hash in its name. All dates are searched.
+        Return None if there is no such batch.
         """
         return self._by_hash.get(sha256)
 
@@ -136,10 +136,10 @@ class BatchIndex:
         return max((second for (second, number), (_, later) in pairwise(by_time) if later <= number), default=None)
 
     def busy_roots(self) -> set[int]:
-        """Return the sequence numbers of the backups to which archivers may still be adding archive batches.
+        """Return the sequence numbers of the backups after which changes may still be being archived.
 
-        This is not always the newest backup. An archiver may be continuing from a backup that is a day older than the
-        backups of other hosts, even if those hosts use the same signing key.
+        Checking only the newest backup is not enough. One host may still be archiving after its own backup from a day
+        ago while other hosts have taken newer ones, even with the same signing key.
         """
         seconds = {root: max(parts.second for parts, _ in own) for root, own in self._numbered.items()}
         found = {*nlargest(_FOLLOWERS, seconds), *nlargest(_FOLLOWERS, seconds, key=seconds.__getitem__)}
@@ -195,8 +195,8 @@ class BatchIndex:
 
     @cached_property
     def _samples(self) -> dict[str, set[Link | None]]:
-        """For each day, the backups that a sample of that day's archive batches follow. Batch names start with random
-        digits, so the first few batches of a day are a representative sample.
+        """Maps each day to the backups that its archive batches follow, based on a sample. Batch names start with
+        random digits, so the first few batches of a day are representative.
         """
         return {day: set(self.links_of(blobs[:_SAMPLE]).values()) for day, blobs in self._days.items()}
 

@@ -1,11 +1,11 @@
-"""Reduces the archive batches after a backup to the last change of each key. A later restore point does not need any
-other changes from those batches.
+"""Condenses the archive batches after a backup into the last change to each key and a list of the deleted keys. This is
+all that a restore to a later point in time needs from those batches.
 
-A day of changes may have millions of records but few distinct keys, so one result can replace hundreds of batches. It
-also lists the keys that they delete. Each batch is read only once and is hashed in the same pass.
+A day of changes may have millions of records but few distinct keys, so the condensed form can replace hundreds of
+batches. Each batch is read only once and is hashed in the same pass.
 
-If no result is available, callers merge the batches instead. `changes_cache.py` caches results on the host so that only
-later batches have to be decoded.
+If the batches cannot be condensed, callers merge them instead. `changes_cache.py` caches the result on the host, so
+that only newer batches have to be decoded the next time.
 """
 
 from bisect import bisect_right
@@ -34,8 +34,8 @@ _LEAST_READERS = 2
 _MOST_READERS = 6
 """The maximum number of threads that read and decode archive batches. Each thread keeps two batches in memory."""
 _LEFT_OUT = 8
-"""The number of most recent archive batches to exclude when the changes are combined. The combined result can then be
-reused for a restore to just before a recent incident.
+"""The number of most recent archive batches that are left out when the last change to each key is computed. Leaving
+them out lets the result be reused for a restore to just before a recent incident.
 """
 _MOST_MERGED = 24
 """The maximum number of archive batches that are merged one by one. With more batches, the last change to each key is
@@ -60,8 +60,8 @@ class LastChanges:
 
 
 _known: WeakKeyDictionary[RunReader, deque[LastChanges | None]] = WeakKeyDictionary()
-"""A cache of the most recent `last_changes` results for each open chain of archive batches, keyed by the chain's first
-batch. None means that an attempt to compute a result was abandoned.
+"""The most recent results of `last_changes` for each open chain of archive batches, keyed by the chain's first batch. A
+None entry records a failed attempt, so that it is not repeated.
 """
 _in_use: WeakValueDictionary[str, LastChanges] = WeakValueDictionary()
 """The cached results, keyed by the name of the last batch that each one includes. That name contains a hash that

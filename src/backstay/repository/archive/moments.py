@@ -1,12 +1,13 @@
-"""Reads a point in time between two backups through the same interface as an older revision of a backup.
+"""Reads a point in time between two backups, using the same interface as for an older revision of a backup.
 
-The data consists of the preceding backup's records plus the archived records up to that point. It is compacted at the
-same revision as that backup, because HashKV depends on the compact revision. The other buckets come from the backup.
-There is no stored digest of the combined records; instead, signed manifests contain the SHA-256 of each data file, and
-each archive batch has signed metadata.
+The key-value data is the preceding backup plus the changes archived up to that time. It keeps the backup's compact
+revision, because HashKV depends on it. The other bbolt buckets come from the backup.
 
-A restore compacts further (`to_restore`), because the archive also contains changes that etcd had compacted long
-before. Keeping them all could make the database many times larger than the original and exceed its quota.
+No digest is stored for the combined data, so its parts are verified separately. A signed manifest contains the SHA-256
+of each data file, and each archive batch has signed metadata.
+
+A restore compacts the data further (`to_restore`), because the archive also contains changes that etcd had long since
+compacted. Keeping them all could make the database many times larger than the original and exceed its quota.
 """
 
 import copy
@@ -88,11 +89,11 @@ class MomentReader(PointReader):
         return self._archived.end
 
     def to_restore(self, revision: int) -> PointReader:
-        """Return a reader that omits any history that etcd may already have compacted when it was at `revision`.
+        """Return a reader for restoring `revision`, without the history that etcd may already have compacted by then.
 
-        The exact compact revision at that time is unknown, because watches do not report compactions. It never
-        decreases, however, so it cannot have been higher than in the next backup. If there is no next backup, etcd may
-        have compacted everything up to `revision`.
+        Watches do not report compactions, so the archive does not record the compact revision at that time. The next
+        backup's compact revision is used as an upper bound, because the value never decreases. If there is no next
+        backup, everything up to `revision` is treated as compacted.
         """
         rule = merge.CompactionRule(revision, keeps_tombstones=True)
         if self._archived.next is not None:
@@ -124,12 +125,10 @@ class MomentReader(PointReader):
         return ((), ()) if changes is None else (changes.deleted, frozenset(changes.batches))
 
     def changes_at_end(self) -> Changes | None:
-        """Return the changes in the archive batches up to the end of this archive window.
+        """Return the changes that the archive batches contain, up to the last restorable revision.
 
-        Returns None in any of these cases:
-        * The window is empty.
-        * A later backup contains the changes.
-        * Computing the changes would take as long as a restore.
+        Return None if there are no changes, if they are stored in a later backup instead, or if computing them would
+        take as long as a restore.
         """
         window = self._archived
         if window.next is not None or window.end <= window.start:
@@ -175,8 +174,8 @@ class MomentReader(PointReader):
         return last_changes(self._repository, self._archived, revision)
 
     def _of_next(self, window: Window) -> list[RunReader]:
-        """Return readers for the changes in `window`, which are stored with the next backup. These are that backup's
-        data files that start at the window's first revision.
+        """Open the data files in which the next backup stores the changes of `window`. These are the files that start
+        at the window's first revision.
 
         Raises `PointUnproven` if their record count does not match the signed metadata.
         """
@@ -193,7 +192,7 @@ class MomentReader(PointReader):
                 next_step=advice("restore backup {} or the next backup shown by `backstay list REPO`", window.point.id),
             )
         for reader in found:
-            # Clear the list of records that were compacted before the next backup (`vanished`), because those records
-            # still existed at the time being restored.
+            # `vanished` lists the records that etcd compacted before the next backup. Clear it, because those records
+            # still existed at the earlier time that is being restored.
             reader.footer = replace(reader.footer, vanished=())
         return found

@@ -92,12 +92,11 @@ def encode_notes(notes: Notes, repository: str, key: SigningKey) -> bytes:
 def decode_notes(data: bytes, repository: Repository, where: str, *, is_named: bool) -> Notes:
     """Decode and verify the archive metadata in `data`. Raises `SignatureWrong`, `ObjectDamaged` or `RepositoryNewer`.
 
-    If a backup manifest lists the data file, the manifest's signature is sufficient. Otherwise, the metadata must be
-    signed with the key of one of the repository's writers.
+    The metadata must be signed by one of the repository's writers, unless a signed backup manifest lists the file.
 
-    A revoked key passes this check, and `chains` then decides whether to accept the batch. This lets an archiver
-    continue its chain of batches after a key rotation, because the first batch signed with the new key also
-    authenticates the earlier batches.
+    Revoked keys are not rejected here, so that an archiver can continue its chain of batches after a key rotation. The
+    first batch signed with the new key authenticates the earlier ones. The `chains` module decides whether to accept
+    each batch.
     """
     document = read_document(data, where)
     if not is_named and repository.trust.writer(document.key) is None:
@@ -125,10 +124,9 @@ def decode_notes(data: bytes, repository: Repository, where: str, *, is_named: b
 
 
 class Link(NamedTuple):
-    """Identifies the backup that the changes in an archive data file follow.
+    """A reference from a file in the change archive to the preceding backup, whose sequence number is `root`.
 
-    `root` is that backup's sequence number. `is_complete` is true if the records themselves are stored in a later
-    backup, so that this file contains only their metadata.
+    `is_complete` is true if the file contains only metadata because a later backup stores the changes themselves.
     """
 
     root: int

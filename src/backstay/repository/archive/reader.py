@@ -102,8 +102,8 @@ class ArchiveReader:
     def after(self, point: Manifest) -> tuple[Window, ...]:
         """Return the ranges of revisions (windows) that can be restored after the backup `point`.
 
-        If a later backup contains the changes since `point`, it provides one window. Each chain of archive batches
-        provides another. The chains are omitted if other windows already cover all of their restore points.
+        There is one window if a later backup stores the changes since `point`, and one for each chain of archive
+        batches. The batches are left out if all of their restore points are available elsewhere.
         """
         if point.id not in self._windows:
             complete = self._complete(point)
@@ -119,8 +119,8 @@ class ArchiveReader:
         if complete is None or complete.next is None or not self._replaces_batches(complete):
             return True
         if any(isinstance(batch, errors.KeyUnavailable) for batch in self._last_batches(point)):
-            # The batches cannot be checked without the key. If a host was reverted to an earlier state, its next
-            # backup may include only the batches that it still knew about.
+            # Keep the batches, because they cannot be checked without the key. The next backup may be missing some of
+            # them if its host was reverted to an earlier state.
             return True
         sizes = self.sizes(point.lineage)
         return any(sizes.get(run.name) != run.size for run in as_stored(complete.next, sizes).runs)
@@ -149,8 +149,8 @@ class ArchiveReader:
         return self._completes[point.id]
 
     def _find_complete(self, point: Manifest) -> Window | None:
-        # Find the later backup that continues this one, using the archive metadata. Matching by signing key would not
-        # work, because hosts take turns and may share a key.
+        # Use the archive metadata to find the later backup that stores the changes since this one. The signing key
+        # cannot identify it, because different hosts take the backups and may share a key.
         successors = self._successors.get(point.lineage, ())
         first = bisect_right(successors, point.sequence, key=lambda later: later.sequence)
         for later in islice(successors, first, None):
@@ -165,8 +165,8 @@ class ArchiveReader:
         """Check whether the backup `later` can still supply every change made since the backup `point`. Maintenance may
         have merged or removed the data files that contained those changes.
         """
-        # Maintenance may have merged data files while `point` was marked for deletion. The changes made after `point`
-        # would then be mixed with older ones.
+        # If maintenance merged data files while `point` was marked for deletion, the changes after `point` may no
+        # longer be separable from the older ones.
         last = later.of_kind(*_CHAIN)[-1]
         is_joined = last.kind is ObjectClass.MERGED and last != point.of_kind(*_CHAIN)[-1]
         return not is_joined and self._has_history(point) and self._has_history(later)
@@ -182,14 +182,15 @@ class ArchiveReader:
         return as_stored(point, self.sizes(point.lineage)) if point.may_lack_history else point
 
     def _replaces_batches(self, complete: Window) -> bool:
-        """Check whether the archive batches after a backup are redundant because their restore points are available
-        elsewhere. `complete` is the range of revisions that the next backup stores.
+        """Check whether the archive batches after a backup are redundant. `complete` is the range of revisions that the
+        next backup stores.
 
-        Archiving continues while the next backup is being taken, so the last batches can extend past that backup. The
-        archiver writes those changes again after the new backup, unless it is killed first. Every restore point in the
-        batches must therefore be in either `complete` or the range that follows it.
+        Archiving continues while the next backup is being taken, so the last batches can contain changes that are newer
+        than that backup. The archiver normally writes those changes again after the new backup, but it may be killed
+        first. The batches are therefore redundant only if each of their restore points is in `complete` or in the range
+        after it.
 
-        If the chain of batches has forked, the batches are never redundant, because a backup includes only one branch.
+        Batches that have forked into branches are never redundant, because a backup includes only one branch.
         """
         assert complete.next is not None
         if self.index(complete.point.lineage).is_forked(complete.point):
@@ -284,7 +285,7 @@ class ArchiveReader:
 
     @cached_property
     def _successors(self) -> Mapping[str, Sequence[Manifest]]:
-        """The backups that have taken over the records of earlier archive batches, grouped by lineage (chain of backups)."""
+        """The backups that store all changes since an earlier backup, grouped by lineage (chain of backups)."""
         return _by_lineage(filter(has_taken_over, self._points))
 
 

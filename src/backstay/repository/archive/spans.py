@@ -38,10 +38,10 @@ def archived_spans(timeline: Timeline) -> Sequence[ArchivedSpan]:
 
 
 def _up_to_next_backups(timeline: Timeline, window: Window) -> Iterator[ArchivedSpan]:
-    """Yield the time spans that can be restored from `window`, the archived changes after one backup.
+    """Yield the time spans that can be restored from the changes archived after one backup (`window`).
 
-    If a timer archived the changes, the span is extended to each later backup in turn, as long as that backup's
-    revision history reaches back to the end of the span.
+    If the changes were archived by periodic timer runs, later backups can extend the span. Each one does so if its
+    revision history continues from the end of the span without a gap.
     """
     if window.is_branch:
         yield from (replace(span, branch_end=State.within(window, span.last).address()) for span in _spans_of(window))
@@ -59,8 +59,8 @@ def _up_to_next_backups(timeline: Timeline, window: Window) -> Iterator[Archived
 
 
 def gap_ends(spans: Sequence[ArchivedSpan]) -> Iterator[datetime | None]:
-    """For each archived time span, yield the time at which archiving resumed after the gap that follows it. Yield None
-    if the span is the last one or no gap follows it.
+    """For each archived time span, yield the time at which the gap after it ends. Yield None if there is no gap or the
+    span is the cluster's last.
     """
     covered: dict[str, datetime] = {}
     for span, following in zip_longest(spans, spans[1:]):
@@ -96,8 +96,8 @@ def _joined(pieces: Sequence[ArchivedSpan]) -> Sequence[ArchivedSpan]:
 
 
 def _spans_of(window: Window) -> Iterator[ArchivedSpan]:
-    """Yield each period for which `window` has archived every second without interruption. Revisions that were written
-    between two such periods are assigned to the later one.
+    """Split `window` into periods of uninterrupted archiving, and yield them. Revisions that were written during an
+    interruption belong to the period after it.
     """
     point, seconds = window.point, window.seconds
     if window.is_sampled:

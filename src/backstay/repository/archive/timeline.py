@@ -54,9 +54,7 @@ class State(NamedTuple):
     doubt: str = ""
     """A warning that this restore point may not be the one the user intended, even though it matches `--at`."""
     since: datetime | None = None
-    """The latest timestamp recorded before this revision. It is set only if the change archive has no timestamp for the
-    revision itself.
-    """
+    """If the change archive has no timestamp for this revision, the last timestamp recorded before it. Otherwise None."""
 
     @classmethod
     def within(cls, window: Window, revision: int, second: int | None = None) -> State:
@@ -86,15 +84,17 @@ class State(NamedTuple):
 
 
 class Newest(NamedTuple):
-    """The most recent restore point. `problem` is the error from an unusable archive batch that may be hiding later changes."""
+    """The most recent restore point. If there may be later changes that cannot be read because an archive batch is
+    unusable, `problem` is that batch's error.
+    """
 
     state: State
     problem: errors.BackstayError | None = None
 
 
 class ArchiveEnd(NamedTuple):
-    """The end of the change archive. All changes up to `time` are archived, and `time` is None if there is no archive.
-    `problem` describes any error that cut it short.
+    """The time up to which all changes are archived, or None if there is no change archive. If the archive ends early
+    because of an error, `problem` describes that error.
     """
 
     time: datetime | None = None
@@ -130,8 +130,8 @@ class Timeline:
 
     @cached_property
     def seconds(self) -> Mapping[int, Window]:
-        """A mapping from each timestamp in the change archive, in seconds, to the range of revisions (`Window`) from
-        which that moment can be restored.
+        """Maps each archived second (a Unix timestamp) to the part of the change archive (`Window`) from which it can
+        be restored.
         """
         found: dict[int, Window] = {}
         for window in self.windows:
@@ -145,9 +145,8 @@ class Timeline:
 
     @property
     def damage(self) -> Sequence[errors.BackstayError]:
-        """The entries of `problems` that need an operator's attention. Losses that have already been acknowledged are
-        excluded. A problem caused by a revoked key is included only until the next backup, because the revocation was
-        deliberate.
+        """The archive errors that need an operator's attention. Losses that have already been acknowledged are
+        excluded. Revoking a key is deliberate, so the resulting errors are reported only until the next backup.
         """
         newest = [window.problem for point in self.points[-1:] for window in self.after(point)]
         problems = [problem for problem in self.problems if not _is_revoked(problem) or problem in newest]
@@ -242,8 +241,8 @@ class Timeline:
         is_in_backup = bool(found)
         for point in points if self.has_archive else ():
             facts, history = self.facts(point), self.histories[point.id]
-            # Rotating the embedded server's encryption key starts a new chain of backups (a lineage) too. In that case,
-            # the old and new chains contain the same changes.
+            # Rotating the embedded server's encryption key starts a new chain of backups, as a restore does. However,
+            # both chains then contain the same changes, so do not list the revision twice.
             if facts.revision >= revision or (is_in_backup and has_store_keys(facts.source)):
                 continue
             for window in self.after(point):
@@ -274,11 +273,11 @@ class Timeline:
         return [_end_of(window) for window in self.after(point) if window.is_branch and window.end > window.start]
 
     def hides_changes(self, state: State, second: int) -> bool:
-        """Check whether etcd's data may have changed, without being archived, between the restore point `state` and the
-        Unix time `second`.
+        """Check whether changes may be missing from the archive between the restore point `state` and the Unix time
+        `second`.
 
-        Two periods do not count as gaps in the change archive: the time after the newest restore point, and the time
-        between backups that were taken before archiving began or after it ended.
+        The time after the newest restore point does not count as a gap. Neither does the time before archiving began or
+        after it ended, when only backups were taken.
         """
         seen = int((state.time or state.point.time).timestamp())
         if seen >= second:
@@ -379,10 +378,10 @@ class Timeline:
     def surely_continues(self, older: Manifest, newer: Manifest) -> bool:
         """Check whether the backups `older` and `newer` definitely belong to the same revision history.
 
-        `continues` alone cannot prove this, because etcd could have been wiped in between and then have reached a
-        higher revision again. The host that took `newer` must therefore also have compared each of its backups with the
-        previous one, going back at least to `older`. This requirement is waived if the manifest of `newer` has no
-        `comparison` field.
+        Comparing only these two backups (`continues`) is not enough, because etcd could have been wiped in between and
+        then have reached a higher revision again. To rule that out, the host that took `newer` must have compared each
+        of its backups with the previous one, going back at least to `older`. This check is skipped if the manifest of
+        `newer` does not record a comparison.
         """
         if not self.continues(older, newer):
             return False
@@ -393,21 +392,22 @@ class Timeline:
 
     @cached_property
     def _first_of_series(self) -> Mapping[tuple[str, str, str], int]:
-        """The sequence number of the first backup in each series, keyed by lineage, writer and series. A series
-        consists of the backups taken with the same state directory (see `Comparison`).
+        """The sequence number of the first backup in each series, keyed by (lineage, writer, series). A series is the
+        backups that a host took with the same local state directory (see `Comparison`).
         """
         comparisons = ((point, point.comparison) for point in reversed(self.points))
         return {(point.lineage, point.writer, own.series): point.sequence for point, own in comparisons if own}
 
     def agrees(self, window: Window, other: State, revision: int) -> bool:
-        """Check whether the restore point `other` and the archive batches in `window` contain the same writes at
-        `revision`.
+        """Check whether `revision` contains the same writes in the restore point `other` as in the archive batches of
+        `window`.
 
-        The records have to be compared because a restored etcd reuses revision numbers for different writes.
+        Equal revision numbers are not enough, because a restored etcd reuses them for different writes.
         """
         batches = (batch for batch in window.batches if batch.notes.start < revision <= batch.notes.end)
         records = [record for batch in batches for record in batch.reader.records() if record.main == revision]
-        # No archived batch contains this revision, so it is the revision of the backup at the start of the window.
+        # The batches have no records at this revision, so it must be the revision of the backup that they follow.
+        # Compare the backups instead.
         if not records:
             return (
                 other.window is None and self.facts(other.point).state_digest == self.facts(window.point).state_digest
@@ -431,8 +431,8 @@ class Timeline:
         return state.point.lineage, state.revision or self.facts(state.point).revision
 
     def _beside_last(self) -> list[Manifest]:
-        """Return the earlier backups whose archived changes may be more recent than the last backup. Chains of backups
-        (lineages) that have been superseded by the last backup's chain are skipped.
+        """Return the earlier backups that may be followed by archived changes newer than the last backup. Older chains
+        of backups (lineages) are skipped if the last backup's chain has replaced them.
         """
         last, left = self.points[-1], set[str]()
         parents = {point.lineage: point.parent.lineage for point in self.points if point.parent is not None}
@@ -453,10 +453,10 @@ class Timeline:
         return self._archive.is_locked(point) or any(window.next is None for window in self.after(point))
 
     def _ended_before(self, window: Window, state: State) -> bool:
-        """Check whether etcd was restored to exactly the revision of `state` and has not changed since.
+        """Check whether the archived changes in `window` ended before etcd was last seen at the restore point `state`.
 
-        The archived period `window` continues to higher revisions. If etcd was still seen at `state` after that period
-        ended, it must have been restored. The records are identical either way, so only the timestamps reveal this.
+        The window reaches a higher revision than `state`, so this means that etcd was restored to `state` and has not
+        changed since. Such a restore leaves no trace in the records, so only the timestamps reveal it.
         """
         return window.last_noted is not None and time_of(window.last_noted[0]) < _seen(state) - _CLOCK_TOLERANCE
 
@@ -491,7 +491,7 @@ def _end_of(window: Window) -> State:
 
 
 def _seen(state: State) -> datetime:
-    """Return the latest time at which etcd is known not to have advanced beyond the restore point `state`."""
+    """Return the last time at which etcd is known to have had no changes newer than the restore point `state`."""
     return state.time or state.since or state.point.time
 
 

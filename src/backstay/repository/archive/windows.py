@@ -21,10 +21,10 @@ _ID_DIGITS = 8
 
 @dataclass(frozen=True, eq=False)
 class Window:
-    """A range of revisions that can be restored by applying later changes to the backup `point`. It extends from the
-    backup's own revision, `start`, to `end`.
+    """A range of revisions that can be restored by applying later changes to the backup `point`. The range runs from
+    `start`, the backup's own revision, to `end`.
 
-    The changes are stored either in archive batches (`batches`) or in the data files of the following backup (`next`).
+    The changes are stored either in the change archive (`batches`) or in the following backup (`next`).
     """
 
     point: Manifest

@@ -38,13 +38,12 @@ _NEVER = datetime.min.replace(tzinfo=UTC)
 
 @dataclass(frozen=True)
 class Lineage:
-    """A chain of consecutive backups, with its manifests of all kinds in sequence order.
+    """A chain of consecutive backups, with its backup and maintenance manifests in sequence order.
 
     * `damage`: the error that broke the chain after these manifests, if any
-    * `ignored`: manifests from hosts that were revoked or are not authorised to make maintenance commits
-    * `gaps`: the first missing sequence number of each gap between complete segments of the chain
-    * `bridged`: the sequence numbers of manifests that continue the chain although the manifests before them were
-      recorded as lost
+    * `ignored`: manifests from hosts that were revoked or are not authorised to perform maintenance
+    * `gaps`: the first missing sequence number of each gap between intact parts of the chain
+    * `bridged`: the sequence numbers at which the chain resumes after manifests that were acknowledged as lost
     """
 
     id: str
@@ -66,8 +65,8 @@ class Lineage:
 
     @cached_property
     def branching(self) -> Manifest | None:
-        """The manifest of the first backup in this backup chain (lineage) if the chain branched from another one,
-        otherwise None. No other manifest in the chain has a `parent`.
+        """The manifest with which this chain of backups branched off from another chain, or None if it did not. This is
+        the chain's first backup, and the only manifest that has a `parent`.
         """
         return next((manifest for manifest in self.manifests if manifest.parent is not None), None)
 
@@ -102,8 +101,8 @@ class Catalogue:
         return next((candidate.last for candidate in self.lineages if candidate.id == lineage), 0)
 
     def parents_among(self, points: Iterable[Manifest]) -> Mapping[str, str]:
-        """Map each backup chain (lineage) to the nearest chain that it descends from and that contains one of the
-        backups in `points`. Chains without such an ancestor are omitted.
+        """Map each chain of backups (lineage) to its nearest ancestor, considering only ancestors that have a backup in
+        `points`. Chains without such an ancestor are omitted.
         """
         present = {point.lineage for point in points}
         parents = {lineage.id: lineage.parent.lineage for lineage in self.lineages if lineage.parent is not None}
@@ -226,13 +225,15 @@ def read_catalogue(repository: Repository) -> Catalogue:
 def read_lineage(repository: Repository, lineage: str, sequences: Sequence[int]) -> Lineage:
     """Read the manifests of one lineage (a chain of backups), stopping at the first manifest that cannot be trusted.
 
-    The sequence numbers can have a gap if a replica was not updated for months. An attacker with a stolen key might
-    also create a gap to hide all earlier backups. Gaps are handled as follows:
-    * The chain may start after a gap if pruning has recorded the oldest manifest that must still exist (a `Floor`), or
-      if a revoked writer created the gap.
-    * Manifests before a gap are accepted only if they form a complete chain. This is because a writer that was
-      suspended for a long time may have reused the number of a deleted manifest.
-    * Manifests that have been recorded as permanently lost are not treated as a gap.
+    A gap in the sequence numbers can be harmless, for example in a replica that was not updated for months. However, an
+    attacker with a stolen key could also create one to hide all earlier backups.
+
+    The chain may therefore start after a gap only if a prune recorded that the older manifests may be deleted (see
+    `Floor`), or if a revoked writer created the gap. Manifests that an operator has acknowledged as lost do not count
+    as a gap.
+
+    Manifests before a gap are accepted only if they form a complete chain, because a writer that was suspended for a
+    long time may have reused the number of a deleted manifest.
     """
     read = _read_parts(repository, lineage, sequences, repository.losses or NO_LOSSES)
     has_gap = bool(sequences) and sequences[-1] - sequences[0] >= len(sequences)
@@ -322,8 +323,8 @@ def _read_chain(
     if lacks_beginning and not is_end and not (follows_gap and ignored and ignored[0].sequence == first):
         floor = floor_of(manifests)
         if floor is None or floor.sequence < first or read.get(floor.sequence) != floor.sha256:
-            # The oldest manifests may have been pruned legitimately. The record of that pruning may be in a manifest
-            # that could not be read.
+            # Do not report the oldest manifests as missing if a later one needs a newer backstay release. That manifest
+            # may record that they were pruned.
             if isinstance(damage, errors.RepositoryNewer):
                 return Lineage(lineage, (), damage)
             return Lineage(lineage, (), _absent(lineage, first - 1))
@@ -341,13 +342,12 @@ def floor_of(manifests: Sequence[Manifest]) -> Floor | None:
 
 
 def is_authorized(repository: Repository, manifest: Manifest) -> bool:
-    """Check whether the manifest's writer was authorised to sign it.
+    """Check whether the manifest's writer was authorised to sign it. The writer must not have been revoked by then, and
+    only maintenance hosts may sign maintenance commits.
 
-    A writer must not sign anything after its revocation, and only maintenance hosts may sign maintenance commits.
-
-    An attacker could undo a revocation by deleting a trust document. This function therefore raises
-    `RepositoryRolledBack` if an authorised manifest refers to a trust document that does not exist. A manifest from an
-    untrusted writer does not trigger this error.
+    An attacker could undo a revocation by deleting the newest list of trusted writers (a trust document). To detect
+    this, `RepositoryRolledBack` is raised if an authorised manifest refers to a trust document that does not exist.
+    Unauthorised manifests cannot trigger this error.
     """
     if not _is_trusted(repository, manifest):
         return False

@@ -43,16 +43,16 @@ class OvertakenError(Exception):
 
 
 def put_slots(repository: Repository, epoch: EpochKey) -> tuple[SlotReference, ...]:
-    """Create the missing key slots (wrapped copies of the epoch key) and return the epoch's slots for the trusted
-    recipients.
+    """Store an encrypted copy (a key slot) of the data key `epoch` for each trusted recipient that does not have one
+    yet. Return the slots of the trusted recipients.
 
     If a key management service fails, its slot is skipped so that the backup can still succeed. `backup` prints a
-    warning, and a later backup in the same epoch creates the slot. The service's error is raised only if no trusted
-    recipient would have a slot.
+    warning, and a later backup with the same data key creates the slot. The service's error is raised only if no
+    trusted recipient would have a slot.
 
-    Keys may be rotated, and the old keys discarded, during a long-running command. The list of trusted recipients is
-    therefore read again after the slots are stored, and the process is repeated if it has changed. Any later rotation
-    finds the epoch and adds its own slots.
+    The recipients' keys may be rotated, and the old keys discarded, while a long command is running. The recipients are
+    therefore read again after the slots are stored, and the process is repeated if they have changed. A rotation that
+    happens later finds this data key and adds its own slots.
     """
     repository.refresh_trust()
     while True:
@@ -173,11 +173,11 @@ def commit(
 ) -> Manifest:
     """Append the manifest `draft` to its backup chain (lineage), using the next free sequence number.
 
-    Other manifests may have been added after `since`, the highest sequence number that the caller has read. Each of
-    them is passed to the callback `meanwhile`, which raises `OvertakenError` if that manifest invalidates the draft.
+    `since` is the highest sequence number that the caller has read. Any authorised manifests committed after it are
+    passed to the `meanwhile` callback, which raises `OvertakenError` if one of them invalidates the draft.
 
-    `OvertakenError` is also raised if the chosen number had been used before and its manifest was pruned. `CommitLost`
-    is raised if every attempt conflicts with another commit.
+    `OvertakenError` is also raised if the number was free only because its earlier manifest had been pruned.
+    `CommitLost` is raised if every attempt conflicts with another commit.
     """
     taken = 0
     for _ in range(ATTEMPTS):

@@ -1,5 +1,5 @@
-"""Generate lineage IDs that let a host recognise its cluster's lineage without a decryption key
-(docs/formats/history.md).
+"""Generate the IDs of backup chains (lineages). An ID includes a hash of the etcd cluster ID, so that a host can
+recognise its cluster's chain without a decryption key (docs/formats/history.md).
 
     5d1c9f3a 77e2 b014      seed; hash of the seed (identifies this format); hash of the seed and the etcd cluster ID
 

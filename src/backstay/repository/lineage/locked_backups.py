@@ -22,11 +22,11 @@ from backstay.text.escapes import escaped
 
 
 def key_needed(repository: Repository, locked: Manifest, purpose: str, *, at: str = "") -> errors.BackstayError:
-    """Return the `KeyUnavailable` error for a search that needs a private key to continue. `locked` is the backup that
-    cannot be decrypted, or whose subsequent archived changes cannot be.
+    """Return the `KeyUnavailable` error for a search that cannot continue without a private key. The key is needed for
+    the backup `locked` or for the changes archived after it.
 
-    `purpose` completes the sentence "a private key is required to ...". `at` is an `--at` value to suggest instead,
-    which selects the best match among the readable backups.
+    `purpose` completes the sentence "a private key is required to ...". If `at` is given, the error suggests it as an
+    `--at` value that selects the best match among the readable backups.
     """
     why = f"none of the available keys can decrypt the backup from {locked.time:%Y-%m-%d %H:%M} UTC"
     writer = repository.trust.writer(locked.writer)
@@ -45,13 +45,13 @@ def key_needed(repository: Repository, locked: Manifest, purpose: str, *, at: st
 
 
 def of_other_history(points: Iterable[Manifest], locked: Sequence[Manifest], known: Manifest) -> Manifest | None:
-    """Return the newest backup in `locked` that may belong to a different revision history than the backup `known`. In
-    a different history, the same revision numbers stand for different changes. `points` must include `known` and all of
-    `locked`.
+    """Return the newest undecryptable backup (from `locked`) that may belong to a different revision history than the
+    backup `known`, or None. Such a backup may use the same revision numbers for different changes. `points` must
+    include `known` and all of `locked`.
 
-    Normally, a host detects that etcd was restored by comparing each backup with its previous one, and then starts a
-    new backup chain (lineage). However, if the host's local state was lost or was reverted together with etcd, the host
-    continues the same chain.
+    Being in the same chain of backups (lineage) does not rule this out. A host normally starts a new chain when it
+    detects that etcd was restored. However, it cannot detect the restore if its local state was lost or was reverted
+    together with etcd.
     """
     if not locked:
         return None

@@ -38,10 +38,10 @@ class Expiry:
 
 @dataclass(frozen=True, slots=True)
 class Fade:
-    """A maintenance change that allows the revision history of some backups to be deleted. Each of these backups then
-    contains only the data as of its own revision.
+    """A maintenance change that marks the revision history of some backups for deletion. Each of these backups can then
+    be restored only to its own revision.
 
-    The history of the last `window` seconds is retained.
+    `window` is the retention period for revision history, in seconds.
     """
 
     points: tuple[int, ...]
@@ -52,7 +52,7 @@ class Fade:
 
 @dataclass(frozen=True, slots=True)
 class Recall:
-    """A change that unmarks backups so that they are retained, including their revision history if it still exists."""
+    """A maintenance change that cancels the pending deletion of some backups, and of their revision history if it still exists."""
 
     points: tuple[int, ...]
     reason: str

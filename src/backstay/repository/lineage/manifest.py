@@ -53,10 +53,10 @@ _KIND, _SIZE = attrgetter("kind"), attrgetter("size")
 
 @dataclass(frozen=True, slots=True)
 class FileFacts:
-    """The size and hashes of the canonical bbolt file that a backup must produce when it is restored unmodified, with
-    its revision history.
+    """The expected size and hashes of the bbolt file that results from restoring a backup unmodified, with its revision
+    history.
 
-    `pages_sha256` is the SHA-256 of pages 2 onwards followed by pages 0 and 1. `hash` is the HASH reported by
+    `pages_sha256` is the SHA-256 of the file's pages, with pages 0 and 1 hashed last. `hash` is the HASH reported by
     `snapshot status`.
     """
 
@@ -104,8 +104,8 @@ class PointFacts:
 
     @property
     def rule(self) -> CompactionRule:
-        """The rule for deciding which key-value records in the data files belong to this backup. It drops the records
-        that the backed-up etcd had compacted.
+        """The compaction to apply when reading this backup's data files. It drops the key-value records that etcd had
+        already compacted when the backup was taken.
         """
         return CompactionRule(self.compact_revision, self.keeps_tombstones)
 
@@ -148,16 +148,16 @@ class Manifest:
     public: PublicFacts = NO_FACTS
     is_state_only: bool = field(default=False, compare=False)
     may_lack_history: bool = field(default=False, compare=False)
-    """Whether a prune has listed the files with this backup's revision history for deletion. The files may still exist
-    if the deletion was cancelled in time.
+    """Whether a prune has selected this backup's revision history files for deletion. They may still exist if the
+    deletion was cancelled in time.
     """
     replaced: Mapping[str, tuple[RunReference, ...]] = field(default_factory=dict, compare=False, repr=False)
     """The original data files that each merged file replaced, indexed by the merged file's name."""
     fallback: Manifest | None = field(default=None, compare=False, repr=False)
-    """An alternative version of this manifest, used if the backup's original data files have been deleted.
+    """A version of this manifest to use if the backup's original data files have been deleted.
 
-    It also refers to merged data files from hosts whose signing keys have been revoked. Digests are used to verify that
-    those files contain the correct records.
+    Unlike this manifest, it may refer to files that were merged by a host whose signing key has since been revoked. The
+    records in those files are verified against digests.
     """
 
     @property

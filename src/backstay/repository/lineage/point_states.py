@@ -80,9 +80,9 @@ def point_states_of(manifests: Sequence[Manifest], ignored: Sequence[Manifest] =
     """Determine the state of each backup by applying the maintenance commits in `manifests`, which must be in sequence
     order.
 
-    The `ignored` manifests are not applied, but their merged data files are kept as a fallback. Maintenance may have
-    verified such a file and deleted the originals before the file's writer was revoked. The merged file is then the
-    only remaining source of those records.
+    The untrusted commits in `ignored` are not applied, but any data files that they merged are kept as a fallback. Such
+    a file may be the only remaining copy of its records, if maintenance verified it and deleted the originals before
+    its writer was revoked.
     """
     marks: dict[int, Manifest] = {}
     swept: set[int] = set()
@@ -122,8 +122,8 @@ def point_states_of(manifests: Sequence[Manifest], ignored: Sequence[Manifest] =
         if _has_any(backup, swept_runs)
         and (sweep := _history_sweep(backup, swept_runs, recalled.get(backup.sequence, 0))) is not None
     }
-    # If a backup's history was marked for deletion and later pruned, use the time at which it was marked. An
-    # interrupted prune can then resume immediately instead of waiting again.
+    # If a backup's history was marked for deletion and later pruned, keep the time of the marking. An interrupted prune
+    # can then resume without waiting for the grace period again.
     fades = history_swept | {backup.sequence: fades[backup.sequence] for backup in backups if backup.sequence in fades}
     resolved = [
         _with_warning(without_history(backup) if backup.sequence in fades else backup, swept_runs)
@@ -144,15 +144,16 @@ def point_states_of(manifests: Sequence[Manifest], ignored: Sequence[Manifest] =
 def _history_sweep(point: Manifest, swept_runs: Mapping[str, Manifest], recalled: int) -> Manifest | None:
     """Return a commit that pruned one of the backup's revision history files, or None.
 
-    `recalled` is the number of the last commit that undid the backup's deletion. Only later commits are considered.
+    If the backup's deletion was later cancelled, `recalled` is the sequence number of the last cancellation, and
+    earlier prunes are ignored.
     """
     sweeps = (swept_runs[run.name] for run in point.of_kind(ObjectClass.HISTORY) if run.name in swept_runs)
     return next((sweep for sweep in sweeps if sweep.sequence > recalled), None)
 
 
 def _with_warning(point: Manifest, swept_runs: Mapping[str, Manifest]) -> Manifest:
-    """Set `may_lack_history` on a backup if any of its revision history files were selected for pruning. The files may
-    have been deleted even if the backup's deletion was later undone.
+    """Set `may_lack_history` on a backup if a prune has selected any of its revision history files for deletion. Even
+    if that deletion was later cancelled, the files may already have been deleted.
     """
     if not _has_any(point, swept_runs):
         return point
@@ -180,8 +181,8 @@ def _read_through(
     merged files. All key slots (encrypted data keys) that are required to decrypt the files are added.
     """
     runs, replaced = _replace_rows(point.runs, by_first_run) if by_first_run else (point.runs, {})
-    # 10,000 backups can contain a million file references, but all data files of a key epoch share one tuple of key
-    # slots, so process each tuple only once.
+    # Process each tuple of key slots only once. 10,000 backups can contain a million file references, but all files
+    # that are encrypted with the same key share one tuple.
     found = list(map(slots_of.get, map(_NAME, runs)))
     more = dict(zip(map(id, found), found, strict=True)).values()
     slots = tuple(dict.fromkeys((*point.slots, *(slot for references in more for slot in references or ()))))
@@ -235,12 +236,12 @@ def resolve(runs: Sequence[RunReference], by_first_run: RowsByFirstRun) -> tuple
 def _replace_rows(
     runs: Sequence[RunReference], by_first_run: RowsByFirstRun
 ) -> tuple[tuple[RunReference, ...], Mapping[str, tuple[RunReference, ...]]]:
-    """Replace data files with the merged files that cover them, as `resolve` does. Also return a mapping from each
-    merged file's name to the data files it replaced.
+    """Replace data files with the files into which they were merged, as `resolve` does. Also return a mapping from each
+    merged file's name to the files that it replaced.
 
-    Merges are applied in commit order, so a later merge cannot require files that were pruned because of an earlier
-    merge. A merged file is skipped if its name has already occurred. This ensures that the replacements form a tree,
-    regardless of who wrote the commits.
+    Merges are applied in commit order, so that a later merge cannot require files that were pruned after an earlier
+    one. A merge is skipped if its output has the same name as a file already seen, so that even forged commits cannot
+    create a cycle.
     """
     left, known = list(runs), {run.name for run in runs}
     replaced: dict[str, tuple[RunReference, ...]] = {}
@@ -273,11 +274,11 @@ def as_stored(point: Manifest, stored: Mapping[str, int], proven: Collection[str
     """Select the data files to read for a backup. `stored` maps the names of existing files to their sizes, and
     `proven` identifies the merged files that have been verified.
 
-    Anyone with a writer's key can falsely claim that a merged file is equivalent to the original files. A merged file
-    is therefore used only if it has been verified or one of the originals is missing.
+    The original files are preferred to a merged file, because anyone with a writer's key could forge a merge. The
+    merged file is used only if it has been verified or one of the originals is missing.
 
-    If a backup's revision history was once selected for pruning (`may_lack_history`) and is now incomplete, the backup
-    is returned without that history.
+    If a prune has left the backup's revision history incomplete (see `may_lack_history`), the backup is returned
+    without that history.
     """
     seen = replace(point, runs=_with_originals(point.runs, point, stored, proven))
     if point.fallback is not None and not _has_state(seen, stored):
@@ -291,9 +292,8 @@ def as_promised(point: Manifest, stored: Mapping[str, int]) -> Manifest:
     """Select the data files that a backup is supposed to have, so that `verify` and `repair` report any that are
     missing.
 
-    This differs from `as_stored` for a backup that was marked for deletion and then unmarked: its revision history
-    files stay in the list even if they are missing. They may have been pruned while it was marked, or lost afterwards,
-    and the commits do not record which.
+    Unlike `as_stored`, this includes the missing revision history files of a backup whose deletion was cancelled. There
+    is no record of whether those files were pruned before the cancellation or lost after it.
     """
     return as_stored(replace(point, may_lack_history=False), stored)
 
@@ -301,11 +301,10 @@ def as_promised(point: Manifest, stored: Mapping[str, int]) -> Manifest:
 def replaced_by(
     row: MergedRow, point: Manifest, stored: Mapping[str, int], proven: Collection[str]
 ) -> tuple[RunReference, ...]:
-    """Return the backup's data files that the merged file in `row` replaces. The merged file must contain the
-    equivalent of these files.
+    """Return the backup's data files that were merged into the file in `row`, so that the merged file can be verified
+    against them. The files are selected as in `as_stored`.
 
-    The files are selected as in `as_stored`. The result is empty if the merge does not apply to this backup or if some
-    of the files no longer exist.
+    The result is empty if the merge does not apply to this backup or some of the files no longer exist.
     """
     parts = point.replaced.get(row.run.name, ())
     if tuple(run.name for run in parts) != row.row.replaces:

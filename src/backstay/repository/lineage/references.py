@@ -130,8 +130,8 @@ class _Repeated:
 
 _BETWEEN = b"},{"
 _CHANGING = 3
-"""The number of entries at the end of a manifest's file list that change with each backup: the change archive's
-metadata, the metadata entries and the control-plane files.
+"""The number of entries at the end of a manifest's file list that change with each backup. They refer to the change
+archive's metadata, etcd's metadata buckets and the control-plane files.
 """
 _STATES, _HISTORIES = _Repeated(), _Repeated()
 
@@ -139,9 +139,8 @@ _STATES, _HISTORIES = _Repeated(), _Repeated()
 def _runs_of(text: bytes) -> tuple[RunReference, ...]:
     """Decode a manifest's list of data files.
 
-    The files with current data and the files with revision history are decoded separately. Each decoder caches the
-    start of its previous list, and new data files are inserted before the history files, so the combined list would
-    change in the middle.
+    The decoder is fast only if a list starts with the same entries as the previous one. New data files are inserted in
+    the middle, before the revision history files, so the two parts of the list are decoded and cached separately.
     """
     states, found, histories = text.partition(_BETWEEN + _HISTORY)
     return _STATES.runs_of(states) + (_HISTORIES.runs_of(_HISTORY + histories) if found else ())

@@ -13,9 +13,9 @@ from backstay.repository.repository import Repository
 def without_outdated(repository: Repository, points: Sequence[Manifest]) -> list[Manifest]:
     """Filter out the backups that may contain outdated data. `points` must be ordered oldest first.
 
-    A backup is marked as stale if it may lack acknowledged writes, for example because it came from a member without
-    quorum. Such a backup is kept only if it is the first of its cluster, or if its data is known to be at least as
-    recent as the data in the last backup that was kept.
+    A backup is stale if it may be missing acknowledged writes, for example because it came from a member without
+    quorum. A stale backup is kept only if its data is known to be at least as recent as the previously kept backup's,
+    or if it is the cluster's first backup.
     """
     kept: list[Manifest] = []
     best: dict[str, Manifest] = {}

@@ -1,4 +1,5 @@
-"""Read the signed notes stored alongside the manifests, such as verification results, tags and decryption test results.
+"""Read the small signed records, called notes, that are stored alongside the manifests. Examples are verification
+results, tags and decryption test results.
 
 Each note is a separate object. Invalid or untrusted notes are ignored.
 """
@@ -26,8 +27,8 @@ class Dated(Protocol):
 
 
 Signer = Callable[[Repository, str], "str | None"]
-"""A function that identifies the signer of a note in the repository. It returns the label of the public key's owner, or
-None if notes signed with that key must be ignored.
+"""A function that looks up the public key that signed a record in the repository. It returns the label of the key's
+owner, or None if the key is not trusted for this kind of record.
 """
 
 

@@ -1,13 +1,13 @@
-"""Releases: signed notes that allow backups to expire.
+"""Signed records, called releases, that allow backups to expire.
 
     releases/5d1c9f3a77e2b014
 
-A backup can normally expire once a later backup's manifest confirms that etcd's revision history continued from it (see
-`history.proof`). If there is no such manifest, the backup needs a release.
+A backup can normally expire once a later backup's manifest confirms that etcd did not lose data in between (see
+`history.proof`). Without that confirmation, the backup is retained until a release is stored for it.
 
-A release records either a comparison of the backups that was made afterwards, or an operator's decision. Any host that
-can write backups may sign a comparison, but signing a decision requires maintenance rights. An invalid release is
-ignored, so its backups are retained.
+A release records either that the backups were compared later or that an operator allowed them to expire. Any host that
+can write backups may sign the first kind, but the second requires maintenance rights. An invalid release is ignored, so
+its backups are retained.
 """
 
 import re
@@ -29,10 +29,10 @@ _NAME = re.compile(rf"{object_names.RELEASES}[0-9a-f]{{16}}")
 
 
 class Release(NamedTuple):
-    """A note in the repository that allows the listed backups to expire.
+    """A signed record that allows the listed backups to expire.
 
-    If a later backup was compared with them and showed no data loss, `compared_with` is the ID of that backup. It is
-    empty if an operator allowed the backups to expire manually.
+    `compared_with` is the ID of a later backup that was compared with them and showed no data loss. It is empty if an
+    operator allowed them to expire manually.
     """
 
     time: datetime
@@ -40,12 +40,12 @@ class Release(NamedTuple):
     compared_with: str = ""
     reason: str = ""
     most_keys_back: str = ""
-    """The ID of a retention hold whose mass deletion warning is now resolved, because at least 90% of the deleted keys
-    have been restored.
+    """The ID of a retention hold that was set after a mass deletion, if at least 90% of the deleted keys have since
+    been restored. The warning about the deletion is then resolved.
     """
     all_keys_back: str = ""
-    """The ID of a retention hold that was set after data loss (a history break). The loss has been undone: all keys in
-    the backups that this note allows to expire have since been restored.
+    """The ID of a retention hold that was set because etcd lost data, if that loss has been fully reversed: etcd again
+    contains all keys from the listed backups.
     """
     accepted: Acceptance | None = None
     """The data loss that an operator acknowledged. It is recorded here so that it can later be applied to the

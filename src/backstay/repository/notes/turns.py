@@ -59,9 +59,8 @@ class Claim:
 
 @dataclass(frozen=True, slots=True)
 class ArchivedRange:
-    """The contiguous range of revisions, `first` to `last`, in the change archive after `backup`.
-
-    `host` is set if another host stored the range.
+    """A contiguous range of revisions, from `first` to `last`, that has been archived since `backup`. If another host
+    archived the range, `host` is its name.
     """
 
     backup: str
@@ -142,8 +141,8 @@ class TurnNotes:
         return recent or self._claim(current, now, key)
 
     def read_archived(self, lineage: str, revisions: Collection[int]) -> Iterator[ArchivedRange]:
-        """Yield the revision ranges that hosts have announced as archived. A range is included if it contains one of
-        `revisions` and also the revision that follows it.
+        """Yield the revision ranges that hosts have reported as archived and that contain both one of `revisions` and
+        the revision after it.
         """
         for name in self._names(f"{self._notices}archived-{lineage}-"):
             if (parts := _ARCHIVED.search(name)) is None:

@@ -24,8 +24,8 @@ LEVELS = ("listed", "intact", "authentic", "coherent", "rebuilt", "drilled")
 DRILLED = LEVELS[-1]
 """The level that requires a real etcd."""
 SAME_FILE = " on an identical file"
-"""The suffix added to the etcd description in `Fact.engine` when a drill's result is reused. etcd was not started on
-this restored file, but on an identical one (with the same SHA-256) that was restored from another repository.
+"""The suffix added to the etcd description in `Fact.engine` when the result of a restore test (drill) is reused. In
+that case, etcd was tested on a file that was restored from another repository and has the same SHA-256.
 """
 
 PREFIX = "facts/"
@@ -35,10 +35,11 @@ _LEVEL = "|".join(("none", *LEVELS))
 
 @dataclass(frozen=True, slots=True)
 class PointFact:
-    """The verification level that a backup reached (or `none`), and the level that was requested (`wanted`).
+    """The verification result for one backup: the level that it reached (or `none`), and the level that was requested
+    (`wanted`).
 
-    `milliseconds` is the duration of the verification for backups that were rebuilt, which is an upper bound for the
-    restore time.
+    If the database was rebuilt from the backup during verification, `milliseconds` is how long the verification took.
+    This is an upper bound for the restore time.
     """
 
     lineage: str

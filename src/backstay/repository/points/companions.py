@@ -65,8 +65,8 @@ class CompanionFile:
 
 @dataclass(frozen=True, slots=True)
 class CompanionSet:
-    """A backup's control-plane files, ordered by path, with the layouts used to find them and the recipients that can
-    decrypt them.
+    """A backup's control-plane files, ordered by path. `layouts` lists the installation layouts that were used to
+    locate the files, and `recipients` lists the recipients that can decrypt them.
     """
 
     layouts: tuple[str, ...]
@@ -110,7 +110,7 @@ class CopiedCompanions:
 @dataclass(frozen=True, slots=True)
 class StoredCompanions:
     """The control-plane files that a backup host stored most recently. `run` is the data file that contains them.
-    `base` is the name of the data file of the full backup that was current at the time.
+    `base` identifies the latest full backup at that time, by the name of its data file.
     """
 
     digest: str
@@ -128,8 +128,8 @@ class CompanionsDraft:
     def reusable(self, base: str) -> RunReference | None:
         """Return the data file that already holds these control-plane files, or None if a new one must be written.
 
-        The file is reused only if its content is unchanged and it belongs to the same full backup (`base`). The stored
-        control-plane files are therefore never older than the full backup.
+        The files are stored again whenever they change and with every new full backup (`base`), so the stored copy is
+        never older than the full backup.
         """
         stored = self.stored
         same = stored is not None and (stored.digest, stored.base) == (self.wanted.digest, base)

@@ -40,9 +40,9 @@ def needed_slots(repository: Repository, point: Manifest) -> list[SlotReference]
     """Return the key slots that a backup requires. A key slot is a copy of a data key that is encrypted for one
     recipient.
 
-    Only the slots of current recipients are required, and only if their hash is recorded in the manifest or in a later
-    signed note. A slot that is recorded only in a note is returned with a placeholder size and hash. Use
-    `expected_sha256` to get its real hash.
+    A slot is required if it belongs to a current recipient and its hash has been recorded, either in the manifest or in
+    a later signed record. Slots that are not in the manifest are returned with a placeholder size and hash, so use
+    `expected_sha256` to get the real hash.
     """
     listed = {slot.name: slot for slot in point.slots}
     needed = []
@@ -57,9 +57,7 @@ def needed_slots(repository: Repository, point: Manifest) -> list[SlotReference]
 
 
 def is_accepted_loss(repository: Repository, file: Reference) -> bool:
-    """Check whether `file` has been recorded as permanently lost and is optional, meaning that the backups that use it
-    can be restored without it.
-    """
+    """Check whether `file` has been acknowledged as lost and its backups can still be restored without it."""
     return isinstance(file, RunReference) and file.kind in OPTIONAL and file.name in written_off(repository).files
 
 

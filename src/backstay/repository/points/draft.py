@@ -42,18 +42,18 @@ class BackupDraft:
     the cluster's newest lineage is used.
     """
     differs: str = ""
-    """The reason why the source does not continue the previous backup, if the caller knows one. If set, the backup
-    starts a new lineage.
+    """The reason why etcd's data does not follow on from the previous backup, if the caller knows one. If set, the
+    backup starts a new chain of backups (lineage).
     """
     next_lineage: str = ""
-    """The ID of the lineage (chain of backups) to switch to if this backup does not continue the previous one (see
-    `differs`). Other hosts may already have started that lineage. If the ID is empty, a new lineage is created.
+    """The chain of backups (lineage) to use if etcd's data does not follow on from the previous backup (see `differs`).
+    Another host may already have started this chain. If empty, a new chain is created.
     """
     public: PublicFacts = NO_FACTS
-    """What the caller has determined about the backup, to be stored in the manifest's public fields.
+    """The results of the caller's checks on the backup, to be stored unencrypted in the manifest.
 
-    This may include the result of a comparison with an earlier backup. If it does not, the backup is still recorded as
-    compared, provided that the writer has a record of the previous backup.
+    They may include a comparison with an earlier backup. Even without one, the backup is recorded as compared if this
+    host has a record of the previous backup.
     """
     archived: Callable[[WriterMemory, int], Archived | None] = _no_archive
     """A callback that reads the change archive from the previous backup up to a given revision. It returns the records,

@@ -53,8 +53,8 @@ class BaseRule:
 
 
 def swept_since(repository: Repository, memory: WriterMemory) -> str:
-    """Check whether anything has been deleted from the repository since the last backup that rules out an incremental
-    backup. Return the reason, or an empty string if there was no such deletion.
+    """Check whether a deletion in the repository since the last backup makes a full backup necessary. Return the
+    reason, or an empty string if it does not.
     """
     if not require_seen(repository, memory.lineage, memory.sequence, memory.head):
         return "maintenance has deleted the record of the last backup"

@@ -116,8 +116,8 @@ class KeyHistory:
         return PointReader(self._timeline.repository, point, self._sizes)
 
     def _records(self, reader: PointReader, runs: Sequence[RunReference]) -> tuple[list[StoredRecord], Set[Position]]:
-        """Return the key's records in the given data files, newest first. Also return the positions of the records that
-        those files list as having disappeared without a tombstone.
+        """Return the key's records in the given data files, newest first. Also return the positions of any records
+        that, according to those files, were deleted without leaving a tombstone.
         """
         for run in runs:
             if run.name not in self._runs:

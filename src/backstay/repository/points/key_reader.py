@@ -29,8 +29,8 @@ from backstay.runtime import native
 lazy from backstay.repository.points.native_records import deleted_keys, streamed_fields, streamed_records
 
 _NEAR_FRAMES = 4
-"""The largest gap, in frames, that is read through instead of skipped. Reading this many frames sequentially costs
-about as much as a new lookup in every data file.
+"""The maximum distance, in frames, at which keys are read in one sequential pass. Reading this many frames costs about
+as much as a new lookup in every data file.
 """
 _CACHE_BYTES, _CACHE_BYTES_PER_RUN = 48 << 20, 1 << 20
 _SMALL_BYTES = 256 << 10
@@ -107,8 +107,8 @@ class PointView:
         return self._whole_fields(is_state=self._is_state_only)
 
     def neighbours(self, keys: Sequence[bytes]) -> Iterator[tuple[bytes, bytes]]:
-        """Group sorted keys into ranges that are stored close together in the full backup file. Yield the first and
-        last key of each range.
+        """Group the sorted `keys` into ranges whose records are close together in the full backup's data file. Yield
+        the first and last key of each range.
         """
         frames = self._chain[0].footer.frames
         first, last, before = b"", b"", -1
@@ -122,8 +122,8 @@ class PointView:
             yield first, last
 
     def shares_base(self, other: PointView) -> bool:
-        """Check whether both views are complete backups that build on the same full backup. `differing` can compare two
-        views only if this is true.
+        """Check whether both views show a backup itself, rather than a point in the change archive, and build on the
+        same full backup. `differing` requires this.
         """
         return self.point.has_digest and other.point.has_digest and self._chain[0].name == other._chain[0].name
 
@@ -188,7 +188,7 @@ class PointView:
         return view._if_alive(found)
 
     def _for_state(self, at: int, *, may_read: bool) -> PointView:
-        """Return a view for reading the data at revision `at`. Other revisions may be missing from it. If the backup
+        """Return a view that is optimised for reading revision `at` and may not contain other revisions. If the backup
         covers a day of changes, this view needs far fewer data files than the full view.
         """
         if (view := self._states.get(at)) is not None:

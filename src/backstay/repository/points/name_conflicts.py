@@ -1,9 +1,12 @@
 """Detect two running clusters that back up under the same cluster name.
 
-A restore assigns a new cluster ID, and the old ID is never reused. If an old ID reappears in a later backup, two
-clusters must therefore be running. The exception is an ID that reappears with evidence of data loss, such as a lower
-revision, because an etcd whose data was wiped derives its original ID from its flags again. The check requires a
-private key because the ID is in the manifest's encrypted section.
+A restore assigns a new cluster ID, so a cluster does not normally return to an earlier ID. If an earlier ID reappears
+in a later backup, two clusters must be running.
+
+The exception is a wiped etcd, which derives its original ID from its flags again. An ID is therefore not reported if it
+reappears together with evidence of data loss, such as a lower revision.
+
+The check requires a private key because the ID is in the manifest's encrypted section.
 """
 
 import contextlib
@@ -52,12 +55,11 @@ def conflicting_clusters(repository: Repository, points: Sequence[Manifest]) -> 
 
 
 def _is_loss(point: Manifest, source: Mapping[str, str], before: Mapping[str, str] | None) -> bool:
-    """Check whether a backup shows that etcd lost data, rather than that two clusters use the same name. This is the
-    case if the backup recorded a history break (evidence of data loss) and came from the same endpoint as the previous
-    backup.
+    """Check whether a backup's changed cluster ID is explained by data loss rather than by a second cluster with the
+    same name. This is the case if the backup recorded evidence of data loss and came from the same endpoint as the
+    previous backup.
 
-    The cluster ID cannot distinguish the two cases: an etcd that loses its data a second time gets the same cluster ID
-    as it did the first time.
+    The ID alone cannot distinguish the two cases, because etcd derives the same ID each time it loses its data.
     """
     has_break = point.comparison is not None and point.comparison.outcome is ComparisonResult.BREAK
     return has_break and before is not None and before.get("endpoint") == source.get("endpoint")

@@ -45,8 +45,8 @@ _PART_BYTES = 48 << 20
 _AHEAD_BYTES = 24 << 20
 """The total read-ahead limit in bytes across all data files. Reading continues while a chunk is being sorted and written."""
 _PLACES_BYTES = 16 << 20
-"""The memory limit for the mode in which values stay in the source file, and only the keys and value offsets are held
-in memory.
+"""The memory limit for sorting a source that is in the page cache. Only the keys and the offsets of their values are
+then held in memory, and the values stay in the source file.
 """
 _PLACE_BYTES = 160
 """The approximate size of one key and its value offset."""
@@ -55,8 +55,8 @@ _KINDS = bytes(_STATE if flags == NEWEST | PUT else _OTHERS if flags < DOOMED el
 
 
 def spilled_bytes(point: PointReader) -> int:
-    """Return the minimum size of the temporary file that `sorted_point` writes, or 0 if the full backup's records fit
-    in memory.
+    """Return a lower bound for the temporary disk space that `sorted_point` needs for this backup. The result is 0 if
+    the full backup on which it is based fits in memory.
     """
     if point.facts.file.size <= _PART_BYTES:
         return 0
@@ -121,8 +121,8 @@ def _merged(
     )
     checks_state = isinstance(point, VerifyingReader) and not is_state
     if checks_state:
-        # This check would need a separate list of vanished records for the history files, but the merger has only one
-        # list.
+        # To verify the current data, the merger would have to track the compacted records of the history files
+        # separately. It has only one list for all files, so fall back to Python if a history file lists any.
         if vanished_records(histories):
             return None
         merger.check_state(len(chain))
@@ -271,8 +271,8 @@ def classification_of(found: native.extension.Classified) -> Classification:
     """Convert the Rust extension's result to the type that `source.Classifier` returns."""
     flags, numbers, keeps_tombstones, state, everything = found
     numbers.reverse()
-    # Use `pop` so that each of the four byte strings is freed before the next one is copied. For a large database, each
-    # takes tens of megabytes.
+    # Each of the four byte strings takes tens of megabytes for a large database. Use `pop` so that each one is freed
+    # before the next one is copied.
     mains, marks, digests, keys = (array("Q", numbers.pop()) for _ in range(4))
     index = RecordIndex(mains, marks, digests, keys)
     if max(flags, default=0) >= DOOMED:
@@ -363,7 +363,8 @@ class _SpillFile(NamelessFile):
         if self._is_needed:
             self.expect(size, can_wait=True)
         elif part_bytes > spare_memory():
-            # The file may still be needed if the keys are long. Move it to disk now, because it cannot be moved later.
+            # The records are expected to fit in memory, but long keys can still make them spill to this file. Memory is
+            # short and the file cannot be moved later, so move it to disk now.
             self.move_to_disk()
         self.pace_other_writers()
 

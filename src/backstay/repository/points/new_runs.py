@@ -66,8 +66,8 @@ class NewRuns:
         self.slots: tuple[SlotReference, ...] = ()
         """The key slots of the data files' encryption key. Each slot is a copy of that key, encrypted to one recipient."""
         self.complete: RunReference | None = None
-        """The file of overwritten and deleted values that makes the revision history since the previous backup
-        complete, or None if no such file was stored.
+        """The data file with the values that were overwritten or deleted since the previous backup. With this file, the
+        backup has the complete revision history for that period. None if no such file was stored.
         """
         self._notes: Notes | None = None
 
@@ -96,8 +96,8 @@ class NewRuns:
         return RecordRuns(base, self._writer.now, (), histories)
 
     def delta(self, memory: WriterMemory, vanished: tuple[tuple[int, int], ...]) -> RecordRuns:
-        """Store an incremental backup: the records written since the previous backup. `vanished` lists the records that
-        the previous backup contained but the source no longer does.
+        """Store an incremental backup, which contains the records written since the previous backup. `vanished`
+        identifies the backed-up records whose keys have since been deleted and compacted away.
         """
         before, revision = memory.revision, self._source.revision
         newest, others = self._sorter(), self._sorter()
@@ -118,8 +118,8 @@ class NewRuns:
         return RecordRuns(memory.base, memory.based_at, chain, memory.histories + self._complete_history(rest, before))
 
     def archive_notes(self) -> tuple[RunReference, ...]:
-        """Store the change archive's metadata with this backup, and return a reference to the new file. This is done
-        only if the backup contains all archived records; otherwise the result is empty.
+        """Store the change archive's metadata with this backup, and return a reference to the new file. Return an empty
+        tuple instead if the backup does not contain all changes archived since the previous backup.
         """
         writer, notes = self._writer, self._notes
         if notes is None or self.complete is None:

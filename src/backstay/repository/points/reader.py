@@ -31,7 +31,10 @@ RESTORED_CLASSES = (*_CHAIN, ObjectClass.HISTORY, ObjectClass.ENTRIES)
 
 
 class PointReader:
-    """A reader for one backup. A merged data file is read only if one of the files that it replaced no longer exists.
+    """A reader for one backup.
+
+    Maintenance may have merged several of the backup's data files into one. The reader prefers the original files, and
+    uses the merged file only if one of them no longer exists.
 
     Raises `KeyUnavailable`, `ObjectMissing` or `ObjectDamaged`.
     """
@@ -62,7 +65,9 @@ class PointReader:
 
     @property
     def seconds(self) -> Mapping[int, int]:
-        """The revision at each second recorded in the change archive after the backup. It is empty when only a backup is read."""
+        """A mapping from timestamps, in seconds, to the revision that etcd had at that time. It comes from the changes
+        archived after the backup, so it is empty if only the backup is read.
+        """
         return {}
 
     @property
@@ -82,22 +87,23 @@ class PointReader:
             )
 
     def to_restore(self, revision: int) -> PointReader:
-        """Return the reader to use for restoring `revision`. A backup can use this reader for any of its revisions,
-        because it contains only history that etcd still had when the backup was taken.
+        """Return a reader without the history that etcd may already have compacted at `revision`. A backup contains
+        only history that etcd still had when the backup was taken, so this implementation returns `self`.
         """
         return self
 
     def for_state(self, revision: int, *, may_read: bool) -> PointReader:
-        """Return an equivalent reader for the data at `revision` that needs fewer data files. Return `self` if no such
-        reader is available.
+        """Return a reader that needs fewer data files because it reads only the data at `revision`, or `self` if no
+        such reader is available.
 
-        If `may_read` is true, the whole change archive may be read to build the reader.
+        Set `may_read` to allow the whole change archive to be read to build the reader.
         """
         return self
 
     def known_deletions(self, revision: int) -> tuple[Sequence[tuple[bytes, int]], Collection[str]]:
-        """Return the deletions up to `revision` that have already been collected, and the names of the data files that
-        they came from. Each deletion is a pair of a key and the revision at which it was last deleted.
+        """Return the key deletions up to `revision` that are already known from the change archive, and the names of
+        the archive files that contain them. Each deletion is a pair of a key and the revision at which it was last
+        deleted.
         """
         return (), ()
 
@@ -131,10 +137,10 @@ class PointReader:
         return reader
 
     def everything(self) -> Iterator[StoredRecord]:
-        """Yield all records of the source in key order. Raises `PointUnproven` at the end if their digest does not
-        match.
+        """Yield all records in the backup, including its revision history, in key order. Raises `PointUnproven` at the
+        end if their digest does not match.
 
-        A backup whose revision history was removed yields only the records returned by `state`.
+        If the backup's revision history has been removed, only the current data is yielded (see `state`).
         """
         if self.manifest.is_state_only:
             yield from self.state()
@@ -145,7 +151,9 @@ class PointReader:
         yield from self._proven(records, self.facts.records_digest, "records")
 
     def state(self) -> Iterator[StoredRecord]:
-        """Yield the newest record of every existing key, and the records at the backup's revision, in key order."""
+        """Yield the backup's current data in key order. This is the newest record of each existing key, plus any
+        tombstones written at the backup's own revision.
+        """
         readers = self.chain()
         merged = merge.merged(reader.records() for reader in readers)
         records = merge.state(merged, self.facts.revision, vanished_records(readers))
@@ -227,8 +235,8 @@ class PointReader:
         self._require(total.text, wanted, what)
 
     def require_revisions(self, found: int) -> None:
-        """Raise `PointUnproven` unless every revision above the compact revision has a record. `found` is the number of
-        revisions that do.
+        """Raise `PointUnproven` if the revision history after the last compaction has gaps. `found` is the number of
+        distinct revisions that were read from that part of the history.
         """
         floor = max(self.facts.compact_revision, 1)
         if (missing := self.facts.revision - floor - found) > 0:

@@ -116,8 +116,8 @@ def choose_newest(repository: Repository, points: Sequence[Manifest], *, accepts
     """Return the newest restore point, considering the backups in `points` and the changes archived after them. Raises
     the same errors as `choose`.
 
-    If the most recent backups cannot be decrypted and `accepts_older` is set, they are skipped. The result's `problem`
-    field then reports that they were skipped.
+    Set `accepts_older` to fall back to an older restore point if the latest backups cannot be decrypted. The fallback
+    is then reported in the result's `problem` field.
     """
     latest = choose_point(repository, points, LATEST)
     timeline = Timeline(repository, [point for point in points if point.cluster == latest.cluster])
@@ -155,8 +155,8 @@ def _named(
         point = _of_one_cluster(tagged)[0]
         if locked is not None and readable_facts(repository, point) is not None:
             raise key_needed(repository, locked, f"look for the tag `{wanted}` in newer backups", at=point.id)
-        # Only warn, instead of asking for a private key. Either the command does not need a key for this backup, or it
-        # will ask for one later anyway.
+        # The tagged backup cannot be decrypted either, so a warning is enough. If the command needs a private key to
+        # use this backup, it will ask for one later.
         if locked is not None:
             repository.warn(
                 f"backups after {point.id} may also be tagged `{wanted}`, but none of the available keys can decrypt them"
@@ -209,10 +209,11 @@ def _of_one_cluster(points: Sequence[Manifest]) -> Sequence[Manifest]:
 
 
 def _tagged(repository: Repository, points: Sequence[Manifest], wanted: str) -> tuple[list[Manifest], Manifest | None]:
-    """Search for the tag `wanted`. Returns each cluster's newest backup with that tag, and the newest backup that the
-    search had to skip because it could not be decrypted.
+    """Search for the tag `wanted`. Return each cluster's newest backup with that tag, and the newest backup that could
+    not be checked for the tag, if any.
 
-    Tags set when a backup is taken are encrypted, whereas tags added later are not.
+    A tag that was set when the backup was taken is encrypted, so it cannot be checked without a private key. Tags added
+    later are not encrypted.
     """
     if not is_tag(wanted):
         return [], None
@@ -309,8 +310,8 @@ def _at_time(
             "such as +02:00"
         )
     fitting = [point for point in points if span.admits(point.time)]
-    # Prefer regular backups, because a user who selects a day is probably undoing the incident that triggered the
-    # extra backup.
+    # Prefer scheduled backups to extra ones. An extra backup is taken after an incident, and a user who selects a whole
+    # day probably wants the data from before that incident.
     if span.is_day:
         fitting = regular_backups(repository, fitting) or fitting
     if timeline is not None and timeline.has_archive and not (fitting and span.names(fitting[-1].time)):
@@ -330,8 +331,8 @@ def _at_time(
 def _in_archive(
     timeline: Timeline, wanted: str, span: Span, backup: Manifest | None, step: str, now: datetime
 ) -> State:
-    """Return the last restore point in the time range `span`. If `span` is a single instant, return the last restore
-    point before it. `backup` is the last backup before that time.
+    """Search the change archive for the last restore point in the time range `span`. If `span` is a single instant,
+    search for the last restore point before that instant. `backup` is the newest matching backup, if there is one.
     """
     last = ceil((span.begin + span.length).timestamp()) - 1
     if last in timeline.seconds:
@@ -369,13 +370,12 @@ def _in_archive(
 
 
 def _last_sample(timeline: Timeline, second: int, noted: int | None) -> State | None:
-    """Return the last timestamped restore point before the time `second`, for a change archive that is written by a
-    timer.
+    """Return the last known restore point before the time `second`, if changes are archived by a timer.
 
-    A timer does not record a timestamp for every second, so a time between two scheduled runs is not a gap in the
-    archive. `noted` is the latest recorded timestamp that is not after `second`.
+    A timer runs only periodically, so the archive does not have a timestamp for every second, and the missing seconds
+    are not a gap. `noted` is the archive's last timestamp at or before `second`.
 
-    Returns None if archiving runs as a service, or if a file after the restore point is corrupt.
+    Return None if archiving runs as a service, or if a file after the restore point is corrupt.
     """
     backup = next((point for point in reversed(timeline.points) if point.time.timestamp() < second + 1), None)
     nearest = noted if noted is not None else min(timeline.seconds, default=None)

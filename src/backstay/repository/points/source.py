@@ -166,8 +166,8 @@ class Classifier:
 
 
 def count_keys(flags: bytes | bytearray, index: RecordIndex) -> int:
-    """Count the existing keys, excluding the record that a restore adds to bump the revision. That record has an empty
-    key, which clients cannot read.
+    """Count the existing keys. A restore that bumps the revision adds a record with an empty key, which is not counted
+    because clients cannot read it.
     """
     return flags.count(NEWEST | PUT) - (_EMPTY_KEY in index.keys)
 

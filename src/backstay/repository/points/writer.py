@@ -1,8 +1,8 @@
 """Create a backup: choose between full and incremental, upload the data files and commit the manifest.
 
-The backup job calls `back_up` after validating the source. If the writer has a record of its previous backup and can
-continue from it (see `incremental`), only the new records are written. Otherwise a full backup is written. `back_up`
-reads only the repository's unencrypted documents, so the writer does not need a private key.
+The backup job calls `back_up` after validating the source. The backup is incremental if this host has saved state from
+its previous backup and can build on that backup (see `incremental`). Otherwise, it is a full backup. `back_up` reads
+only unencrypted metadata from the repository, so the host does not need a private key.
 """
 
 from dataclasses import replace
@@ -33,8 +33,8 @@ from backstay.repository.repository import Repository
 
 _ATTEMPTS = 5
 _MOST_VANISHED = 1 << 20
-"""The maximum number of deleted keys that a data file's footer can list, because the footer's size is limited. A key is
-listed there if etcd has already compacted the record of its deletion.
+"""The maximum number of deleted keys that fit in a data file's footer. If etcd has already compacted a key's tombstone,
+there is no record of the deletion to store, so the footer lists the deletion instead.
 """
 
 
@@ -139,9 +139,9 @@ def _make(
     with NewRuns(repository, source, classification, tip.lineage, writer, archived) as new:
         records = new.base(memory) if reason or memory is None else new.delta(memory, vanished)
         entries, entries_digest = new.entries()
-        # Omit the history files that end at or below the compact revision, because they are no longer needed. Keep the
-        # file that completes the records since the previous backup (`new.complete`), because the change archive reads
-        # older revisions from it.
+        # Drop the history files that contain only compacted revisions, because this backup does not need them. The
+        # exception is the file with the complete history since the previous backup (`new.complete`), which the change
+        # archive uses to read older revisions.
         histories = tuple(
             history
             for history in records.histories
@@ -249,8 +249,8 @@ def _require_runs(repository: Repository, runs: tuple[RunReference, ...], tip: L
 
 
 def _refuse_swept(runs: frozenset[str], manifest: Manifest) -> None:
-    """Raise `OvertakenError` if `manifest` records a prune that deleted any of the data files that the new backup
-    depends on (`runs`).
+    """Raise `OvertakenError` if a prune has deleted data files that the new backup depends on. `runs` contains the
+    names of those files, and `manifest` is the commit to check for such a prune.
     """
     if isinstance(manifest.change, Sweep) and (gone := runs.intersection(manifest.change.deleted)):
         raise OvertakenError(

@@ -48,11 +48,11 @@ class RangedRun:
 
 @dataclass(frozen=True, slots=True)
 class WriterMemory:
-    """What a backup host remembers about the backup that it has just committed. `head` is the SHA-256 of that backup's
-    manifest.
+    """The state that a host saves after committing a backup, so that its next backup can be incremental. `head` is the
+    SHA-256 of the backup's manifest.
 
-    `base` and `chain` are the files that contain the backup's current data, and `histories` are the files that contain
-    its revision history.
+    `base` (the full backup file) and `chain` (the incremental files) contain the backup's current data. `histories`
+    contains its revision history.
     """
 
     repository: str
@@ -167,14 +167,16 @@ class HistoryDiffersError(Exception):
 def vanished_since(
     before: RecordIndex, revision: int, now: RecordIndex, compact_revision: int
 ) -> tuple[tuple[int, int], ...]:
-    """Find the keys that were deleted since the previous backup and whose deletion has already been compacted away.
-    Return the (main, sub) revision of each backed-up put that disappeared in this way.
+    """Find the keys that were deleted since the previous backup and whose tombstones etcd has already compacted. Return
+    the (main, sub) revisions of their backed-up puts.
 
-    Such deletions have to be inferred. If a put is in the backup but not in the source, and its key has no newer record
-    up to the compact revision, the key must have been deleted. `before` and `revision` describe the previous backup,
-    and `now` and `compact_revision` describe the source.
+    Without a tombstone, a deletion has to be inferred. A backed-up put that is missing from etcd was either overwritten
+    or deleted. If its key has no newer record up to the compact revision, it was not overwritten, so the key must have
+    been deleted.
 
-    Raises `HistoryDiffersError` if the source:
+    `before` and `revision` describe the previous backup, and `now` and `compact_revision` describe etcd's current data.
+
+    Raises `HistoryDiffersError` if etcd:
     * contains an old record that is not in the backup,
     * contains a record with different data, or
     * is missing a record whose revision was not compacted.

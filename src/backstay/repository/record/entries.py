@@ -86,11 +86,11 @@ class Entry:
     level: str = ""
     """For a drill (restore test), the verification level that it reached."""
     previous: datetime | None = None
-    """For a backup, the time of the cluster's previous backup, not counting backups of stale data. If the audit log has
-    no entry for that time, the previous backup's entry is missing.
+    """For a backup, the time of the cluster's previous backup, ignoring backups of stale data. This makes it possible
+    to detect that the previous backup's entry is missing from the audit log.
     """
     keys: int | None = None
-    """For a backup, the number of keys that the data loss check counts when it applies the `max_key_loss` limit."""
+    """For a backup, the key count that is used to detect data loss (see the `max_key_loss` setting)."""
     revision: int | None = None
     """For a backup, its etcd revision. With this value, a host can detect that etcd's revision has gone backwards even
     if it has no private key or local state.
@@ -106,7 +106,7 @@ class Entry:
     promise: Promise | None = None
     troubles: tuple[RecordedProblem, ...] = ()
     outage: bool = False
-    """For a health assessment, whether etcd is down: in several scheduled runs, the host did not find any healthy member."""
+    """For a health assessment, whether etcd is down, meaning that several scheduled runs did not find a healthy member."""
     auth_changed: datetime | None = None
     """In a health assessment entry, the time at which a change to etcd's users or roles was detected. None unless there
     is such a change that has not been backed up yet.

@@ -1,7 +1,7 @@
 """Write audit log entries for the operations that commands perform.
 
-These functions do not raise errors, because the operation has already completed and `report` shows periods without
-entries as unknown.
+These functions do not raise errors, because a logging failure must not fail an operation that has already completed. If
+entries are missing as a result, `backstay report` shows that period as unknown.
 """
 
 import logging
@@ -57,8 +57,8 @@ def record_backup(
 
 
 def record_break(repository: Repository, last: Manifest, why: str, key: SigningKey, *, now: datetime) -> None:
-    """Record in the audit log that etcd may have lost data after the backup `last` (a history break). `why` is the
-    reason, as stored unencrypted in the retention hold on that backup.
+    """Record a history break in the audit log, meaning that etcd may have lost data after the backup `last`. `why` is
+    the same unencrypted reason that is stored in the retention hold on that backup.
     """
     record(repository, last.cluster, [Entry(kind=Kind.BREAK, time=now, result=why, subject=last.id)], key)
 

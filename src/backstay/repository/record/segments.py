@@ -65,8 +65,8 @@ class _File(NamedTuple):
 
 
 class _StoredEntry(NamedTuple):
-    """An audit log entry as it is stored. `fields` contains all of its fields under their format 2 names. `entry` is
-    None if this release does not recognise the kind of entry.
+    """An audit log entry in both raw and decoded form. `fields` contains all stored fields, named as in repository
+    format 2. `entry` is the decoded entry, or None if this version of backstay does not recognise its kind.
     """
 
     time: datetime
@@ -142,9 +142,9 @@ def read_recent(repository: Repository, cluster: str, since: datetime) -> tuple[
 def delete_covered(repository: Repository, key: SigningKey | None) -> None:
     """Delete the audit log segments that have been merged into a larger segment. Storage errors are propagated.
 
-    Any host with write access can sign a merged segment, so a merged segment might omit entries. Before an original
-    segment is deleted, its omitted entries are therefore appended to the log again. Appending requires the signing key
-    `key`. If `key` is None, a segment with omitted entries is kept.
+    Any host with write access can create a merged segment, so it cannot be trusted to be complete. If it omits entries
+    from an original segment, they are signed with `key` and appended to the log again before the original is deleted.
+    If `key` is None, that original is kept instead.
     """
     for files in _files_by_cluster(repository):
         if all(earlier.level >= later.level for earlier, later in itertools.pairwise(files)):

@@ -21,8 +21,8 @@ lazy from backstay.repository.record.events import record_break
 
 
 def recovery_that_released(hold: Hold) -> str:
-    """Identify the recovery that lifted `hold` by returning its `RecoveryRecord.member`. Return an empty string if no
-    recovery lifted the hold. If that recovery is rolled back, the hold applies again.
+    """Return the ID (`RecoveryRecord.member`) of the recovery that released this retention hold, or an empty string if
+    no recovery did. If that recovery is rolled back, the hold applies again.
     """
     return "" if hold.release is None else hold.release.recovery
 
@@ -46,8 +46,8 @@ def put_break_hold(
 
 
 def carry_hold(repository: Repository, hold: Hold, point: Manifest, key: SigningKey, *, entropy: Entropy) -> Hold:
-    """Place an existing retention hold, of any kind, on a replacement backup as well. `point` is the backup that
-    replaces one of those protected by `hold`. Raises the same errors as `put_hold`.
+    """Copy a retention hold of any kind to the backup `point`, which replaces one of the backups that the hold
+    protects. Raises the same errors as `put_hold`.
     """
     return put_hold(
         repository,
@@ -63,8 +63,10 @@ def carry_hold(repository: Repository, hold: Hold, point: Manifest, key: Signing
 
 
 def same_holds(hold: Hold, holds: Iterable[Hold]) -> list[Hold]:
-    """Return the retention holds that must be released together with `hold`. A repair copies a hold when it replaces a
-    held backup (see `carry_hold`), so these are the unreleased copies of `hold` and its unreleased original.
+    """Return the retention holds that must be released together with `hold`: its copies and, if it is itself a copy,
+    its original. Holds that have already been released are omitted.
+
+    A repair creates such a copy when it replaces a protected backup (see `carry_hold`).
     """
     unreleased = (other for other in holds if other.release is None)
     return [other for other in unreleased if other.is_repetition_of(hold) or hold.is_repetition_of(other)]
@@ -94,12 +96,12 @@ def open_breaks(
 
 
 def with_extra_backups(repository: Repository, holds: Iterable[Hold], points: Sequence[Manifest]) -> list[Hold]:
-    """Return `holds`, extending each hold that was placed because keys were deleted so that it also covers the relevant
-    extra (unscheduled) backups.
+    """Return `holds`, with the holds that were placed after a deletion of keys extended to cover extra (unscheduled)
+    backups.
 
-    These are the extra backups taken after the hold's first backup, up to the time at which the hold was placed. They
-    contain the data from just before the deletion, either in their revision history or in the changes archived after
-    them.
+    Each such hold gains the extra backups taken between its first backup and the time at which it was placed. These
+    backups are needed to restore the data from just before the deletion, either from their revision history or from the
+    changes archived after them.
     """
     by_id = {point.id: point for point in points}
 
@@ -114,8 +116,8 @@ def with_extra_backups(repository: Repository, holds: Iterable[Hold], points: Se
 
 
 def has_most_keys_back(repository: Repository, hold: Hold) -> bool:
-    """Check whether `hold` was placed because keys were deleted, and a host has since cleared the warning because most
-    of the keys were restored. Storage errors are propagated.
+    """Check whether a host has reported that most of the deleted keys have been restored. The result is always False
+    unless `hold` was placed because keys were deleted. Storage errors are propagated.
     """
     return hold.is_for_deletion and any(release.most_keys_back == hold.id for release in read_releases(repository))
 

@@ -98,8 +98,8 @@ class Hold:
     def forbids_deletion(self, now: datetime, grace: timedelta) -> bool:
         """Check whether the hold prevents its backups from being deleted.
 
-        An attacker may have released (lifted) the hold, so a released hold still protects its backups for the `grace`
-        period. Protection always ends when the hold expires.
+        A hold continues to protect its backups for the `grace` period after it is released, in case an attacker
+        released it. An expired hold has no grace period.
         """
         if self.release is not None and now - max(self.release.time, self.release.stored) >= grace:
             return False
@@ -177,12 +177,11 @@ def read_holds(
     """Return the retention holds, oldest first. With `only_breaks`, return only the holds that were placed because etcd
     may have lost data (a history break).
 
-    An invalid hold raises `ObjectDamaged`, `SignatureWrong` or `RepositoryNewer`, with two exceptions for corrupt
-    holds:
+    An invalid hold normally raises `ObjectDamaged`, `SignatureWrong` or `RepositoryNewer`. A corrupt hold is skipped if
+    an operator has acknowledged its loss.
 
-    * A hold that an operator has acknowledged as lost is skipped.
-    * If a `damage` list is given, the error is appended to the list. The error is still raised if the hold's ID shows
-      that it was placed for a history break.
+    To collect the errors for corrupt holds instead of raising them, pass a list as `damage`. This does not apply to a
+    hold whose ID shows that it was placed for a history break.
     """
     listed = {blob.name.removeprefix(PREFIX): blob.modified for blob in repository.store.list(PREFIX)}
     named: dict[str, list[str]] = {}

@@ -84,9 +84,9 @@ def pinned(
 ) -> Iterator[Pin]:
     """Pin a backup so that it is not pruned while the context is active.
 
-    The backup may already have been pruned since the caller selected it, in which case `PointNotFound` is raised. This
-    check is skipped if the pin cannot be written. The check only needs to read the manifests after sequence number
-    `since`, which is the newest one that the caller had read when it selected the backup.
+    Once the pin has been written, check that the backup was not pruned after the caller selected it, and raise
+    `PointNotFound` if it was. The check is skipped if the pin cannot be written. Pass the sequence number of the newest
+    manifest already read as `since`, so that only later manifests are checked.
     """
     pin = Pin(repository.pin_store, manifest.id, clock, entropy)
     try:
@@ -157,8 +157,8 @@ def remove_stale_pins(store: BlobStore, now: datetime) -> int:
 
 
 def _require_there(repository: Repository, manifest: Manifest, since: int) -> None:
-    """Raise `PointNotFound` if the backup has been pruned in the meantime. This is the case if a manifest after
-    sequence number `since` records the prune and no later manifest reinstates the backup.
+    """Raise `PointNotFound` if the manifests after sequence number `since` show that the backup has been pruned and was
+    not reinstated afterwards.
     """
     is_swept = False
     try:

@@ -1,9 +1,8 @@
 """Merge consecutive data files into one and verify that the result is equivalent.
 
-For each key, the merged file keeps the newest record at or below revision `floor` and all records above it, so the
-key's current value is always kept. `floor` is the lowest compact revision of the backups that use all of these files.
-The discarded records had already been compacted away in those backups, so the backups still restore byte for byte,
-including their revision history.
+Merging works like an etcd compaction at revision `floor`. It keeps all records above that revision, and each key's
+newest record at or below it. `floor` is the lowest compact revision of the backups that use all of these files, so none
+of those backups needs the discarded records. They still restore byte for byte, including their revision history.
 
 The merged file is read back from storage and compared with a second read of the original files.
 """
@@ -110,12 +109,11 @@ def _follow(repository: Repository, lineage: str, runs: Sequence[RunReference]) 
 def prove_row(
     repository: Repository, lineage: str, runs: Sequence[RunReference], run: RunReference, floor: int
 ) -> None:
-    """Verify that the merged data file `run` can replace the original files `runs`, and raise `PointUnproven` if it
-    cannot. It only has to replace them for backups whose compact revision is at least `floor`.
+    """Verify that the merged data file `run` is equivalent to the original files `runs` for any backup whose compact
+    revision is at least `floor`. Raises `PointUnproven` if it is not. Read errors are propagated.
 
-    The check does not reuse the merge code in `thinned`. Instead, it compares digests of three sets of records: each
-    key's newest record, each key's last record up to revision `floor`, and all records after that revision. Read errors
-    are propagated.
+    The check is independent of the merge code in `thinned`. It compares digests of three sets of records: each key's
+    newest record, each key's last record up to revision `floor`, and all records after that revision.
     """
     if {original.kind for original in runs} - {ObjectClass.STATE, ObjectClass.MERGED}:
         raise _unproven(runs, run, "some of the original data files are of a type that cannot be merged")

@@ -214,16 +214,16 @@ class RunReader:
         return found[-1] if found else None
 
     def authenticate(self) -> None:
-        """Verify that this is the file referenced by the manifest. This must be done before a reader uses the file's
-        footer to skip frames.
+        """Verify that this is the file that the manifest refers to. Call this before relying on the footer to skip
+        frames.
 
-        Authenticating a frame only shows that it matches the footer, and an attacker could have forged both. Anyone can
-        create an entire file, either without a key or with a new key encrypted to the recipients' public keys. However,
-        the footer must contain certain digests. An attacker who cannot decrypt the backup does not know them, unless
-        the file is so small that its content can be guessed.
+        Authenticating a frame only shows that it matches the footer. An attacker could forge the whole file, because
+        the recipients' public keys are enough to encrypt one. The file is therefore checked against the SHA-256 in its
+        name.
 
-        A file is therefore trusted if it is encrypted, is not small and has had its digests verified (`is_linked`). All
-        other files are hashed.
+        This check is skipped for a large encrypted file whose footer has been verified to contain the expected digests
+        (`is_linked`). An attacker who cannot decrypt the backup does not know those digests. Small files are always
+        hashed because their content could be guessed.
         """
         is_vouched_for = self._is_encrypted and self.is_linked and not self.is_in_memory
         if not is_vouched_for and not self._is_name_checked:

@@ -3,13 +3,13 @@ confirmation, and is signed by the root key.
 
     confirmations/5d1c9f3a77e2b014     writer, revoked, time, batches
 
-For backups, a revocation specifies the first manifest that is no longer trusted. This does not work for archive
-batches: they have no equivalent ordering, and an attacker with the key could sign a batch with any timestamp. A
-confirmation therefore lists the batches that exist when the key is revoked. The batches are identified by the hashes in
-their names, so they do not need to be decrypted.
+Backups are numbered, so a revocation only has to specify the first one that is no longer trusted. Archive batches are
+not numbered in this way, and their timestamps could be forged by an attacker who has the key. The batches that exist
+when the key is revoked are therefore listed individually. They are identified by the hashes in their names, so they do
+not need to be decrypted.
 
-A confirmation belongs to one revocation. It becomes invalid if the repository's owner revokes the same key again,
-starting from an earlier backup.
+The list applies to one revocation only. It becomes invalid if the repository's owner later extends the revocation to
+earlier backups.
 """
 
 import re
@@ -92,8 +92,8 @@ class ConfirmedBatches:
 
 
 def _limits(writer: TrustedWriter) -> dict[str, int]:
-    """Return the point from which a revoked signing key is no longer trusted, as a sequence number for each lineage
-    (chain of backups). Entries of 0 are omitted because an unlisted lineage defaults to 0.
+    """Return the first sequence number in each chain of backups (lineage) at which a revoked signing key is no longer
+    trusted. Lineages for which this number is 0 are omitted, because 0 is the default.
     """
     return {lineage: first for lineage, first in (writer.revoked or {}).items() if first}
 

@@ -46,11 +46,13 @@ _LABEL = re.compile(rf"[^\x00-\x1f\x7f]{{1,{_LONGEST_LABEL}}}")
 
 @dataclass(frozen=True, slots=True)
 class TrustedWriter:
-    """A key that is authorised to sign manifests. Two fields can restrict it. Each maps a lineage (chain of backups) to
-    the first sequence number at which the restriction applies.
+    """A key that is authorised to sign manifests, with two optional restrictions:
 
     * `revoked`: the key is no longer trusted.
-    * `only_backs_up`: the key's maintenance commits are ignored. None if the key may perform maintenance.
+    * `only_backs_up`: the key may take backups, but its maintenance commits are ignored.
+
+    A restriction is None if it does not apply. Otherwise, it gives the first affected sequence number for each chain of
+    backups (lineage).
     """
 
     key: str

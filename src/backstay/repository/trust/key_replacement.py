@@ -64,9 +64,9 @@ class KeyReplacement:
 class Replaced:
     """The result of a key rotation.
 
-    Backups are encrypted with epoch keys, and a key slot is a copy of an epoch key that is encrypted for one recipient.
-    `unopened` contains the epochs that one of the new keys cannot decrypt. `locked` contains the remaining epochs that
-    still have a key slot for an old key.
+    Each epoch (at most a day) has its own encryption key, which is stored in a separate key slot for each recipient.
+    `unopened` lists the epochs that at least one new private key cannot decrypt. `locked` lists the other epochs in
+    which an old recipient's slot could not be deleted.
     """
 
     is_changed: bool
@@ -98,8 +98,8 @@ def replace_keys(
             _sign_notes_again(repository, new_root)
         put_trust(repository, root, now=now, recipients=replacement.recipients_after(repository), new_root=new_root)
         repository.read_trust()
-    # List the old key slots before the decryption test, so that the test covers every encryption key whose old slots
-    # may be deleted.
+    # An old key slot may be deleted only after the new keys have been tested on its epoch. List the old slots before
+    # that test, so that a slot added in the meantime is not deleted.
     listed = _old_slots(repository, replacement)
     unopened = _add_slots(repository, replacement, progress)
     _note_hashes(repository, replacement, unopened, replacement.root or root, now)
@@ -131,8 +131,9 @@ def _add_slots(repository: Repository, replacement: KeyReplacement, progress: Pr
 def _require_opened(repository: Repository, unopened: frozenset[EpochId]) -> None:
     """Raise `KeyUnavailable` unless the new keys can decrypt the newest backup.
 
-    An older backup that cannot be decrypted is normally tolerated, because a corrupt backup must not prevent the old
-    keys from being revoked. However, it is an error if the given private keys have not decrypted any backup at all.
+    A failure to decrypt older backups is normally tolerated, because a corrupt backup must not prevent the old keys
+    from being revoked. It is not tolerated if the private keys that the user supplied could not decrypt anything at
+    all.
     """
     if not repository.is_sealed:
         return
@@ -157,7 +158,8 @@ def _note_hashes(
     The manifests do not contain these hashes, so without the note, `verify` and `repair` could not detect a corrupt
     slot.
     """
-    # Clear the cached records of lost files. Replacing the root key changes which of these signed records are valid.
+    # Discard the cached list of files that were declared lost. These declarations are signed by the root key, so
+    # replacing that key changes which of them are valid.
     repository.losses = None
     proven = [epoch for epoch in epochs(repository) if epoch not in unopened]
     names = {object_names.slot(epoch, new.id, new.type) for epoch in proven for new in replacement.recipients}
@@ -172,11 +174,11 @@ def _old_slots(repository: Repository, replacement: KeyReplacement) -> list[str]
 
 
 def _sign_notes_again(repository: Repository, new_root: SigningKey) -> None:
-    """Re-sign the repository's notes with the new root key if the old root key signed them. This is step 3 of the key
-    replacement.
+    """Use the new root key to re-sign the metadata that the old root key signed, such as declarations of lost files.
+    This is step 3 of the key rotation.
 
-    The old signatures can no longer be trusted, because anyone who has the old key could add a note that lets backups
-    expire.
+    The old signatures cannot remain valid, because anyone who has the old key could then forge metadata that allows
+    backups to expire.
     """
     for prefix in _SIGNED_BY_ROOT:
         for blob in repository.store.list(prefix):

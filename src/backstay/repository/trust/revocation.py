@@ -1,8 +1,8 @@
 """Revoke a host's signing key and determine which parts of the change archive are lost as a result.
 
-By default, everything that the host has stored remains valid, so the revocation confirms that its archive batches can
-still be trusted. If the key was stolen, the operator specifies the first backup that is no longer trusted. In that
-case, none of the batches are confirmed, because it is impossible to know which were signed by the attacker.
+By default, everything that the host has already stored remains trusted, including its archive batches. If the key was
+stolen, the operator specifies the first backup that is no longer trusted. All of the host's batches then become
+untrusted, because it is impossible to know which of them the attacker signed.
 """
 
 import copy
@@ -54,11 +54,11 @@ def put_revocation(
     entropy: Entropy,
     successor: TrustedWriter | None = None,
 ) -> None:
-    """Revoke a writer by storing a new trust document (the repository's list of trusted keys). `revoked` replaces the
-    entry with the same key, and `successor` is an optional new writer to add in the same document.
+    """Revoke a host's signing key by storing a new version of the repository's list of trusted keys. `revoked` is the
+    host's updated entry, and `successor` is an optional new signing key to add at the same time.
 
-    If the key had already been revoked, no more of its archive batches are confirmed as valid. Raises the same errors
-    as `put_trust`.
+    The host's existing archive batches can be recorded as still valid only the first time that its key is revoked.
+    Raises the same errors as `put_trust`.
     """
     require_root(repository, root)
     before = repository.trust.writer(revoked.key)

@@ -145,11 +145,10 @@ def note_slot_hashes(repository: Repository, recipient: TrustedRecipient, root: 
 
 
 def _lock_like_others(repository: Repository, slot: MissingSlot) -> None:
-    """Apply an object lock to a new key slot (a recipient's copy of the encryption keys). The lock lasts as long as the
-    locks on the other slots for the same key epoch.
+    """Apply an object lock to a new key slot (an encryption key encrypted to one recipient), for as long as the other
+    slots for that key are locked.
 
-    A backup cannot be decrypted without a key slot, so a locked backup is protected only while the slots for the
-    current keys are also locked.
+    Otherwise, deleting the new slot could make a locked backup impossible to decrypt.
     """
     store = repository.store
     if store.features().locks is Answer.NO:

@@ -97,8 +97,8 @@ class Handler(Protocol):
         ...
 
     def submitted(self) -> None:
-        """Send watch events. This is called after the entries from one or more batches, a tick or a posted function
-        have been submitted.
+        """Send pending watch events. The transport calls this after it has submitted WAL entries to the journal,
+        whether they came from calls, a tick or a posted function.
         """
         ...
 
@@ -108,8 +108,8 @@ class Journal(Protocol):
 
     @property
     def watermark(self) -> extension.Watermark | None:
-        """Reports to the Rust extension which WAL entries are on disk, so that the extension can send replies without
-        calling Python. None if Python writes the WAL.
+        """A shared marker that shows the Rust extension which WAL entries are on disk, so that the extension can send
+        replies without calling Python. None if the WAL is written by Python.
         """
         ...
 
@@ -117,8 +117,8 @@ class Journal(Protocol):
         """Write `entries` after all earlier entries, and call `done` when they are durable. Callbacks may run on any
         thread but are called in order.
 
-        A transport that uses `watermark` passes None for `done` and instead calls `waited` to report how long replies
-        were delayed.
+        A transport that tracks durability through `watermark` does not need a callback and passes None. It must then
+        report how long its replies were delayed by calling `waited`.
         """
         ...
 

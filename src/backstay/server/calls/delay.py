@@ -8,8 +8,8 @@ from collections import deque
 
 TICK_SECONDS = 0.1
 CATCH_UP_TICKS = 20
-"""The number of ticks after a stall during which it still counts towards the measured delay. This gives the server time
-to handle the calls that queued up during the stall.
+"""The number of ticks for which a stall continues to count towards the measured delay. This gives the server time to
+handle the calls that queued up during the stall.
 """
 
 

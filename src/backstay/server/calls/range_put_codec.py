@@ -38,8 +38,8 @@ UNANSWERABLE: Status = (INTERNAL, "backstay: the server produced a response of t
 SORT_ORDERS, SORT_TARGETS = 3, 5
 """The number of values in etcd's `SortOrder` and `SortTarget` enums."""
 LONGEST_HOT_RANGE = 1_000
-"""The maximum number of keys in the response to a `RangeCall`. A larger response is built incrementally and sent later,
-so it requires a call that has a `CallId`.
+"""The maximum number of keys that a pre-decoded Range (`RangeCall`) may return. Larger responses are built
+incrementally and sent later, which requires a `CallId`, and a `RangeCall` does not have one.
 """
 
 

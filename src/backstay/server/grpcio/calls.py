@@ -38,8 +38,8 @@ CODES = {code.value[0]: code for code in grpc.StatusCode}
 STRANGER: Status = (STATUS_CODES["PermissionDenied"], "backstay: this socket is for internal use by the server only")
 
 CANCELLATION_SECONDS = 0.001
-"""How long to wait after a client's last message before treating the stream as half-closed. If the client has
-disconnected, grpcio cancels the call within this time.
+"""How long to wait after a client's last message before reporting the stream as half-closed. The delay distinguishes a
+half-close from a disconnect, for which grpcio cancels the call within this time.
 """
 
 Context = Any

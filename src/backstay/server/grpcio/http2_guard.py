@@ -154,8 +154,8 @@ def _string(block: bytes, at: int) -> tuple[bool, bytes, int]:
 def _is_text(value: bytes, is_coded: bool) -> bool:
     if is_coded:
         if b"\xff" not in value:
-            # The Huffman code of every non-ASCII byte starts with 15 one bits and therefore produces a 0xff byte.
-            # Without such a byte, the decoded text must be ASCII.
+            # The Huffman code of every non-ASCII byte starts with 15 bits set to 1, so it always spans a whole 0xff
+            # byte. If the encoded value has no such byte, the text must be ASCII.
             return True
         decoded = _decoded(value)
         if decoded is None:

@@ -114,8 +114,8 @@ class GrpcTransport:
 
 
 MESSAGE_SLACK = 16 << 20
-"""The margin added to grpcio's message size limit. backstay rejects messages that exceed the configured limit by up to
-this amount, and grpcio rejects larger ones.
+"""The number of bytes by which grpcio's message size limit exceeds the configured limit. Oversized messages within this
+margin reach backstay, which rejects them itself. Larger ones are rejected by grpcio.
 """
 LONGEST_MILLISECONDS = 2**31 - 1
 HANDSHAKE_SECONDS = 10

@@ -27,11 +27,11 @@ INVALID_URLS = Refusal("InvalidArgument", "etcdserver: given member URLs are inv
 NOT_ENOUGH_STARTED = Refusal("Unknown", "etcdserver: re-configuration failed due to not enough started members")
 """etcd's source declares this error as FailedPrecondition, but etcd actually returns Unknown."""
 VERSION_BEFORE_A_VOTE = "3.5.0"
-"""The cluster version to store before a second voting member is added.
+"""The cluster version to store, if none is set, before a second voting member is added.
 
-The version must be stored in advance because a joining member requests it, and etcd cannot set it without a leader.
-etcd 3.4 cannot read this entry. Later etcd versions can, and they raise the cluster version once they have elected a
-leader.
+A joining member asks for the cluster version, but etcd cannot set it until there is a leader, so it must be stored in
+advance. etcd 3.4 cannot read the WAL entry that stores it. Later releases can, and they raise the version once they
+have elected a leader.
 """
 MOST_LEARNERS = 1
 """The default value of etcd's `--max-learners`."""

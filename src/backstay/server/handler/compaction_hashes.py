@@ -1,8 +1,7 @@
-"""Compute HashKV at each compaction revision, before the compaction removes the records that the hash covers.
+"""Compute HashKV for each compaction, before the compaction removes the records that the hash covers.
 
-Like etcd, the server computes these hashes in the background and keeps the most recent ones in memory. If a compaction
-starts while the previous hash is still being computed, its hash is computed only if the client waits for the compaction
-to finish.
+Like etcd, the server computes these hashes in the background and keeps the most recent ones in memory. If the previous
+hash is still being computed, the new one is skipped, unless the client has asked to wait for the compaction to finish.
 """
 
 from collections.abc import Callable
@@ -54,11 +53,11 @@ class CompactionHashes:
                 self.compute(context, revision, compacted)
 
     def compute(self, context: HandlerContext, revision: int, compacted: Revision, *done: Done) -> None:
-        """Compute the hash of the current data on a background thread. `compacted` is the previous compact revision.
-        May raise `Refused`.
+        """Compute the hash for a compaction at `revision` on a background thread. `compacted` is the previous compact
+        revision. May raise `Refused`.
 
-        The `done` callbacks are called afterwards, even if the hash could not be computed because the database is
-        corrupt. That error is reported by the next hash request.
+        The `done` callbacks are called when the computation ends, even if it fails because the database is corrupt. The
+        next hash request then reports the corruption.
         """
         plan = plan_hash_kv(context.engine.state, Revision(revision), compacted, is_compacting=True)
 

@@ -135,8 +135,8 @@ class HandlerContext:
 
 
 class Caller:
-    """The client of a long-running call, during which users and roles may change. The constructor and `login` raise
-    `Refused` if authentication fails.
+    """The authenticated client of a long-running call. Users and roles may change during the call, so `login`
+    authenticates the client again when necessary. The constructor and `login` raise `Refused` if authentication fails.
     """
 
     def __init__(self, context: HandlerContext, conn: Conn, token: Token) -> None:

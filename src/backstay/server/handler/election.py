@@ -123,7 +123,9 @@ class _Observer:
     watched: WatchStream
     leader: bytes = b""
     read_at: int = 0
-    """The revision at which the leader was last read from the database. Events up to this revision are stale."""
+    """The revision at which the leader was last read from the database. Events up to this revision are ignored because
+    that read already reflects them.
+    """
 
 
 class Observe(OneRequestStream):

@@ -62,9 +62,10 @@ class UpdateReplies:
     def __init__(self, context: HandlerContext) -> None:
         self._header = context.header_frame
         self._frames: dict[int, tuple[bytes, bytes]] = {}
-        """The two constant parts of a response, keyed by the length of the revision as a varint.
+        """A cache of the two constant parts of a response, which are joined as: first part, revision, second part,
+        revision.
 
-        A complete response consists of the first part, the revision, the second part and the revision again.
+        The parts depend on the length of the encoded revision, so that length is the cache key.
         """
 
     def at(self, revision: int) -> bytes:
@@ -172,8 +173,8 @@ class KvService:
         budget = ReadBudget(long_reads.MANY_KEYS)
         is_list = asked.range_end and range_request.is_in_key_order(asked)
         if is_list and range_request.most_keys(self._engine.state, asked) <= budget.keys:
-            # The range is small enough to read in one step. Use the maximum number of keys per step as the limit,
-            # unless the client has set a smaller one.
+            # The range is small enough to read in one step. Limit it to the number of keys allowed per step, or to the
+            # client's limit if that is lower.
             limit = asked.limit if 0 < asked.limit <= budget.keys else budget.keys
             return self._engine.page(replace(asked, limit=limit), identity)
         outcome = self._engine.execute(asked, identity, budget=budget)

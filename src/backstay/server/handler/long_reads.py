@@ -41,8 +41,8 @@ class LongReads:
         self._reads.pop(owner, None)
 
     def postpone(self, revision: int, compact: Callable[[], None]) -> bool:
-        """Postpone a compaction until the running reads below `revision` have finished, and then call `compact`. If
-        there are no such reads, return False without calling `compact`.
+        """Postpone a compaction at `revision` if running reads still need older revisions. Return True and call
+        `compact` once those reads have finished. If there are no such reads, return False without calling `compact`.
 
         The compaction does not wait for reads that start later, because they could delay it indefinitely.
         """

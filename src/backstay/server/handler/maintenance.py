@@ -197,8 +197,8 @@ class MaintenanceService:
         return rpc.MoveLeaderResponse().SerializeToString()
 
     def downgrade(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
-        """Handle Downgrade by recording the request. Older etcd releases can read the data directory as it is, and they
-        then complete the downgrade.
+        """Handle Downgrade by only recording the request. The data directory does not need to be converted, because
+        older etcd releases can already read it. The older release completes the downgrade.
         """
         asked = rpc.DowngradeRequest.FromString(body)
         identity = self._context.identify(conn, token)
@@ -241,8 +241,8 @@ class SnapshotStream(OneRequestStream):
         rpc.SnapshotRequest.FromString(body)
         context = self._context
         require_administrator(context.engine.state, context.identify(conn, token))
-        # Take the snapshot between batches, when all applied entries have been submitted and the records match the WAL
-        # index.
+        # Take the snapshot between two batches of calls. At that point, all applied entries have been submitted to the
+        # WAL, so the data is consistent with the WAL index.
         context.post(lambda: context.transport.produce(stream, _chunks(context.hosting.snapshot())))
 
 

@@ -30,8 +30,8 @@ SLOW_BYTES = 16 << 20
 _NOPUT, _NODELETE = rpc.WatchCreateRequest.NOPUT, rpc.WatchCreateRequest.NODELETE
 
 _Routes = Sequence[tuple[Sequence[bytes], Sequence[StreamId]]]
-"""The routing table of a `WatcherGroup`. Streams are grouped by the watch IDs of their watchers, and each entry is a
-pair of (encoded watch IDs, streams).
+"""The recipients of a `WatcherGroup`'s events, as pairs of (encoded watch IDs, streams). Streams that use the same
+watch IDs share a pair because they receive identical messages.
 """
 
 Sink = Callable[[WatchBatch], None]
@@ -219,10 +219,10 @@ class Watching:
                 self._send_one_by_one(watchers, batch, messages, late)
 
     def _routes(self, group: WatcherGroup) -> _Routes:
-        """Return the routing table that lists the streams and watch IDs of a watcher group.
+        """Return the streams and watch IDs to which a watcher group's events can be sent together.
 
-        The table is empty if the group contains an internal watcher or one that accepts fragments, because those
-        watchers must be sent individual messages.
+        The result is empty if any watcher is internal or accepts fragmented responses, because the events must then be
+        sent to each watcher individually.
         """
         if group.routes is None:
             ids: dict[StreamId, list[bytes]] = {}
@@ -308,8 +308,9 @@ class Watching:
                 self._send_queued(client)
 
     def _send_queued(self, client: _Client) -> None:
-        """Send queued batches up to the first one that has not been read yet. If the client turns out to be slow, its
-        queue is dropped and it catches up from the revision history later.
+        """Send a client's queued event batches in order, stopping at the first batch that is still being read from the
+        database. If the client falls too far behind, its queue is dropped and the events are replayed from the revision
+        history later.
         """
         messages, queue, watched = WatchMessages(self._context), client.queue, client.watched
         late: set[Watcher] = set()

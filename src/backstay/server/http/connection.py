@@ -84,8 +84,8 @@ class HttpConnection(asyncio.Protocol):
         except h11.RemoteProtocolError:
             return False
         self._advance()
-        # Marking the client as disconnected stops a streaming response. A non-streaming response is still sent, because
-        # the client may have closed only its sending side.
+        # The client may have closed only its sending side and still be waiting for the response. Marking it as
+        # disconnected is safe because this stops only a streaming response, and any other response is still sent.
         exchange.disconnected()
         return (
             self._current is exchange and self._transport is not None and self._transport.can_write_eof()

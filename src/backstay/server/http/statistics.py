@@ -11,8 +11,8 @@ from backstay.telemetry.histograms import Durations
 class Statistics(Protocol):
     """A source of server metrics and status.
 
-    If a metric in `metric_table` is neither provided here nor counted by the HTTP service, it is reported as 0 or with
-    its default from `metric_table.ALWAYS`.
+    The HTTP service adds the metrics that it counts itself. Any other metric in `metric_table` is reported with its
+    value from `metric_table.ALWAYS`, or as 0.
     """
 
     def numbers(self) -> Mapping[str, float]:

@@ -71,8 +71,8 @@ class SocketFile:
         self._identity = self._found()
 
     def remove(self) -> None:
-        """Delete the socket file. Call this before closing the socket, because another server cannot replace the file
-        while this socket is still listening.
+        """Delete the socket file. Call this before closing the socket. Once the socket stops listening, another server
+        could replace the file, and its file might then be deleted by mistake.
         """
         if self._identity is not None and self._found() == self._identity:
             with contextlib.suppress(FileNotFoundError):

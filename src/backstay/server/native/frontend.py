@@ -40,8 +40,8 @@ MOST_STREAMS = 100_000
 """The maximum number of concurrent streams per connection, unless `--max-concurrent-streams` is lower."""
 
 UNDELIVERED_BYTES = 64 << 20
-"""The number of response bytes that a client may leave unread before the server pauses its further calls. Below this
-limit, a large list response does not delay other calls.
+"""The number of response bytes that a client may leave unread before the server stops handling its calls. The limit is
+high so that a large list response does not delay the client's other calls.
 """
 
 Bound = Sequence[socket.socket]

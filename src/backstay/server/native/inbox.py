@@ -52,8 +52,8 @@ class WireInbox(Inbox):
         self._wire = wire
         self._watermark = watermark
         self._is_opened_here = journal.watermark is None
-        """Whether this inbox must itself advance the watermark that tracks which writes are on disk. This is the case
-        if the journal is implemented in Python.
+        """Whether this inbox must notify the Rust transport when writes reach the disk, by advancing the watermark.
+        This is necessary only if the journal is implemented in Python.
         """
         self._wire_failure: Exception | None = None
         """The exception raised by the handler on the Rust I/O thread, if any. No further calls may be handled once it is set."""
@@ -161,7 +161,8 @@ class WireInbox(Inbox):
         """While this thread is idle, let the Rust I/O thread handle a few gets and puts itself by calling the request
         handler directly. This avoids two thread wake-ups.
         """
-        # A put may generate events for an HTTP/1.1 client, and only the event loop thread may deliver them.
+        # Do not do this while an HTTP/1.1 client has a stream or call open. A put could generate events for that
+        # client, and only the event loop thread may deliver them.
         if not self._open and self.failure is None and self._wire_failure is None:
             self._wire.lend(self._answer_on_wire)
         try:

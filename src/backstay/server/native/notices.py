@@ -46,8 +46,8 @@ class NoticeHandler:
         """The certificates of each TLS listener, keyed by listener index."""
         self._http = http
         self._http_clients: dict[Conn, tuple[Conn, _Joining]] = {}
-        """A mapping from the Rust transport's ID for each HTTP/1.1 connection to its inbox connection ID and the task
-        that sets it up.
+        """The open HTTP/1.1 connections, keyed by the Rust transport's connection ID. Each value contains the
+        connection's ID in the inbox and the task that sets the connection up.
         """
         self._answers: dict[str, Callable[..., None]] = {
             "durable": inbox.watermark_advanced,

@@ -12,7 +12,9 @@ from cryptography.hazmat.primitives.asymmetric import ec, padding, rsa
 
 _HASHES: dict[int, hashes.HashAlgorithm] = {4: hashes.SHA256(), 5: hashes.SHA384(), 6: hashes.SHA512()}
 _RSA_PKCS1, _ECDSA = 1, 3
-"""The low bytes of the legacy TLS signature schemes (RFC 8446, section 4.2.3). The high byte identifies the hash algorithm."""
+"""The signature algorithms in legacy two-byte TLS signature scheme codes (RFC 8446, section 4.2.3). The low byte
+identifies the signature algorithm and the high byte identifies the hash.
+"""
 _RSA_PSS: dict[int, hashes.HashAlgorithm] = {0x0804: hashes.SHA256(), 0x0805: hashes.SHA384(), 0x0806: hashes.SHA512()}
 
 

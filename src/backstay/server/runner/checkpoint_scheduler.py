@@ -29,8 +29,8 @@ from backstay.store.encryption import Sealing
 _LOG_BYTES = 32 << 20
 """The total size of records not yet written to the database file at which a checkpoint is due, regardless of their number."""
 _UNUSED_SHARE, _UNUSED_BYTES = 4, 4 << 20
-"""The thresholds for rewriting the database file to reclaim space: more than a quarter of the file and more than 4 MiB
-must be unused, or less if the database is close to its quota.
+"""The thresholds for rewriting the database file to reclaim space. The unused space must exceed both a quarter of the
+file and 4 MiB. A lower threshold applies if the database is close to its quota.
 """
 _QUOTA_SHARE = 10
 _LEAST_LOG_BYTES = 1 << 20
@@ -62,8 +62,8 @@ class Checkpointing:
         self._free_bytes = 0
         """The total size of the free pages in the database file."""
         self._must_rewrite = False
-        """Whether the next checkpoint must rewrite the database file. After a failure, the file may already contain the
-        new records, so they cannot be added again.
+        """Whether the next checkpoint must rewrite the database file instead of adding to it. A failed checkpoint may
+        already have added the new records, and they must not be added twice.
         """
         self._plan: CheckpointPlan | None = None
         self._covered = (0, 0)
@@ -122,12 +122,16 @@ class Checkpointing:
         self._must_defragment |= defragments
 
     def seal_again(self, sealing: Sealing | None) -> None:
-        """Re-encrypt all values with `sealing` whenever a checkpoint rewrites the database file. Pass None to turn this off."""
+        """Set the keys with which all values are re-encrypted whenever a checkpoint rewrites the database file. Pass
+        None to stop re-encrypting.
+        """
         self._builder.sealing = sealing
 
     def start(self, finished: Callable[[], None]) -> None:
-        """Start a checkpoint if one is due. The checkpoint thread calls the callback `finished` when it is done. The
-        caller must then run the `finish` method on the event loop thread.
+        """Start a checkpoint on a background thread if one is due.
+
+        That thread calls the `finished` callback when it is done. The callback must arrange for the `finish` method to
+        run on the event loop thread.
         """
         if not self.is_due or self._is_closing:
             return

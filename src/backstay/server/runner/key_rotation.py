@@ -1,10 +1,14 @@
 """Enable or disable encryption at rest, or rotate the encryption key, while the server is serving clients.
 
-    begin -> record both keys -> use the new key in a new WAL segment -> rewrite database -> record new key
+The steps are the same as in `store/durable/reencryption.py`:
 
-The steps are the same as in `store/durable/reencryption.py`. If a step fails, all values remain readable, and the
-process is repeated at the next start or key change. Everything runs on the event loop thread except for the wait for
-the WAL.
+* List both the old and the new key in the metadata.
+* Start a new WAL segment that uses the new key.
+* Rewrite the database with the new key.
+* Remove the old key from the metadata.
+
+If a step fails, all values remain readable, and the process is repeated at the next start or key change. Only the wait
+for the WAL runs outside the event loop thread.
 """
 
 import logging
@@ -68,8 +72,9 @@ class KeyChange:
             if failure is None and self._is_noted():
                 then(sealing)
             elif failure is None:
-                # The database file still has the old encryption key metadata, because the first checkpoint after a
-                # failure rewrites the file with that metadata. Run another checkpoint to store the current metadata.
+                # The checkpoint succeeded but did not store the current encryption key metadata. This happens after a
+                # failed checkpoint, because the next one rewrites the file with the old metadata. Run another
+                # checkpoint to store it.
                 self._checkpoint(then, defragments=False)
             else:
                 self._end()
@@ -92,7 +97,9 @@ class KeyChange:
         )
 
     def _use(self, sealing: Sealing) -> None:
-        """Switch to the new key and start a new WAL segment, now that both keys are durably recorded."""
+        """Switch to the new key and start a new WAL segment. This is called once the database file lists both the old
+        and the new key.
+        """
         self._store.state.sealing = sealing
 
         def cut() -> None:
@@ -108,8 +115,8 @@ class KeyChange:
         self._checkpoint(self._note, defragments=True)
 
     def _note(self, sealing: Sealing) -> None:
-        """Record only the new key in the metadata, now that no value in the database file or the WAL is encrypted with
-        an old key.
+        """Remove the old keys from the metadata, because no value in the database file or the WAL is encrypted with
+        them any longer.
         """
         self._checkpointing.seal_again(None)
         self._handler.forget_hashes()

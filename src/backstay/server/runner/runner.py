@@ -60,8 +60,8 @@ full queue waits about 25 seconds.
 """
 _READ_BYTES = 1 << 20
 _MOST_APPENDED = 100_000
-"""The threshold for building snapshots in a child process. Building a snapshot is slow if more than this number of
-records have not yet been written to the database file.
+"""The number of records not yet written to the database file above which a snapshot is built in a child process,
+because building it would be slow.
 """
 _MIN_BYTES_TO_RETURN = 16 << 20
 """The minimum amount of freed memory worth returning to the operating system. Smaller amounts are kept because
@@ -203,11 +203,10 @@ class StoreRunner:
         self._charge_quota()
 
     def _charge_quota(self) -> None:
-        """Update the size that counts against the quota, which is the peak in-use size since the database file was last
-        rewritten.
+        """Update the database size that counts against the quota.
 
-        This matches the size of etcd's file, which reuses the pages of compacted records. backstay's file only grows
-        until it is rewritten.
+        etcd reuses the pages of compacted records, whereas backstay's file keeps growing until it is rewritten. To
+        match etcd, the quota therefore applies to the peak in-use size since the last rewrite instead of the file size.
         """
         total, in_use = self.sizes
         self.engine.size = self._peak_size = min(max(self._peak_size, in_use), total)
@@ -309,8 +308,8 @@ class StoreRunner:
         before = self.store.database
         held = self._checkpointing.finish()
         self._base_size = self._file.stat().st_size
-        # Even a failed checkpoint may have replaced the file on disk. Snapshots must use the file that the server is
-        # actually reading.
+        # Snapshots must be built from the file that the server is reading. A failed checkpoint may have replaced the
+        # file on disk without the server switching to it, so reopen the file only if the server has switched.
         if self.store.database is not before:
             self._base_file = BaseFile(self._file)
         self._charge_quota()
@@ -384,10 +383,12 @@ def view_runner(
     contents: Callable[[], Snapshot] | None = None,
     require_unchanged: Callable[[], None] = lambda: None,
 ) -> StoreRunner:
-    """Return a read-only runner for data loaded from `file`. The caller must close `state` afterwards.
+    """Return a read-only runner for the data in `state`, which was loaded from `file`. The caller must close `state`
+    afterwards.
 
-    `contents` builds the snapshot for clients if it differs from the file. `require_unchanged` raises `SourceChanged`
-    if another process has modified the file, after which the server stops responding to clients.
+    Clients that request a snapshot receive the file itself, unless a `contents` callback is given to build the
+    snapshot. The `require_unchanged` callback must raise `SourceChanged` if another process has modified the file. The
+    server then stops responding to clients.
     """
     founder = options.store.founder
     member = ServedMember(founder.name, options.client_urls, founder.peer_urls)

@@ -48,9 +48,11 @@ def settled(descriptor: int) -> os.stat_result:
 def unchanged(
     descriptor: int, path: Path, before: os.stat_result, sha256: bytes | None = None
 ) -> os.stat_result | None:
-    """Return the current status of the file opened from `path`, or None if its content may have changed since `before`.
+    """Return the current `stat` result for an open file, or None if its content may have changed since the earlier
+    result `before`.
 
-    If the file ended with a SHA-256 trailer at the time of `before`, pass the trailer as `sha256`.
+    If the file originally ended with a SHA-256 trailer, pass it as `sha256`. It is used to verify the content if only
+    the ctime has changed.
     """
     now = settled(descriptor)
     if (now.st_size, now.st_mtime_ns) != (before.st_size, before.st_mtime_ns):

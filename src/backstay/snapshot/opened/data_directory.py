@@ -1,14 +1,15 @@
-"""Open a data directory as etcd would, by reading the database and replaying the newer WAL entries.
+"""Open a data directory as etcd would, by reading the database and replaying the newer WAL entries. The files are not
+modified, and the directory of a running etcd is rejected.
 
-If etcd was killed, the last 100 ms or so of writes may be missing from its database but present in the WAL (see
-etcd-files, section 12). The entries after the database's `consistent_index` are therefore applied in memory. In a
-single-member cluster, all entries are committed. In a larger cluster, only entries up to the WAL's commit index are
-applied. Later entries may still be acknowledged writes, because a follower learns of a commit after the client does.
-With `adopt_log`, they are applied too, as a new leader would apply them. The files are not modified, and the directory
-of a running etcd is rejected.
+If etcd was killed, the last 100 ms or so of writes may be in the WAL but not in the database (see etcd-files, section
+12). The committed entries after the database's `consistent_index` are therefore applied in memory.
 
-If the earlier WAL entries contradict the database, no entries are applied, because an operator may have copied another
-cluster's database into the directory (see `store.foreign_database`).
+In a single-member cluster, all entries are committed. In a larger cluster, only entries up to the WAL's commit index
+are known to be. Later entries may still have been acknowledged, because a follower learns of a commit after the client
+does. Set `adopt_log` to apply them too, as a new leader would.
+
+No entries are applied if the earlier part of the WAL contradicts the database, because an operator may have copied
+another cluster's database into the directory (see `store.foreign_database`).
 """
 
 import contextlib
@@ -42,12 +43,12 @@ def open_directory(
 ) -> OpenedStore:
     """Open the data directory that contains `member/`. Pass `wal_directory` if the WAL is stored elsewhere.
 
-    WAL corruption is reported in the result's `findings`, and the entries after it are not applied. With `adopt_log`,
-    uncommitted entries are applied too.
+    If the WAL is corrupt, replay stops at the corruption, which is reported in the result's `findings`. With
+    `adopt_log`, uncommitted entries are applied too.
 
-    Raises the errors of `open_file`, `DirectoryInUse`, `SourceUnknown` if `path` is not a data directory, and
-    `DirectoryInconsistent` if the database and WAL do not match. If `database_alone` is true and the database exists, a
-    mismatched WAL is ignored instead.
+    Raises `DirectoryInconsistent` if the database and WAL do not match. To ignore the WAL in that case and use only the
+    existing database, set `database_alone`. Also raises `SourceUnknown` if `path` is not a data directory,
+    `DirectoryInUse` and the errors of `open_file`.
     """
     member = member_directory(path)
     with contextlib.ExitStack() as opened:
@@ -171,10 +172,10 @@ def segment_paths(directory: Path) -> list[Path]:
 
 
 def _database_of(opened: contextlib.ExitStack, path: Path) -> tuple[MappedFile | None, Database]:
-    """Return the mapped file and its database, or None and an empty database if the file is missing.
+    """Map the database file and return it with its database. If the file is missing, return None and an empty database.
 
-    etcd creates an empty database if the file is missing, even if it then refuses to start, so an unused database is
-    also treated as missing.
+    A database that has never been used is also treated as missing, because etcd replaces a missing file with an empty
+    one even if it then refuses to start.
     """
     file = _map(opened, path, missing_ok=True)
     if file is None:

@@ -113,8 +113,8 @@ def is_unfinished(name: str) -> bool:
 
 
 def other_copy(name: str) -> str:
-    """Return the suggested next step for a corrupt file. If the file was never completely written, suggest an earlier
-    backup instead of a duplicate of the same file.
+    """Return the suggested next step for a corrupt file. This is normally to use a duplicate of the file. If the file
+    name shows that the file was never completely written, suggest the latest complete backup instead.
     """
     if is_unfinished(name):
         return "use the latest complete backup, because the process that wrote this one was interrupted"

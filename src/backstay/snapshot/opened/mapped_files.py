@@ -43,9 +43,10 @@ they are not converted to `SourceChanged`.
 class MappedFile:
     """A read-only memory-mapped file that must not be modified until it is closed.
 
-    `close` raises `SourceChanged` if the file has been modified. This error replaces an error that is already being
-    raised, because the modification may have caused it. A caller that derives a new file from the mapped file must call
-    `require_unchanged` before publishing it. After that call, `close` no longer checks for modifications.
+    `close` raises `SourceChanged` if the file has been modified. It does so even while another error is being raised,
+    because the modification may have caused that error.
+
+    Before publishing output that is based on this file, call `require_unchanged`. `close` then skips its own check.
     """
 
     def __init__(self, path: Path, *, refuse_in_use: bool) -> None:
@@ -115,7 +116,8 @@ class MappedFile:
         """Raise `SourceChanged` if the file has been modified since it was opened, or `InputOutput` if a page could not
         be read.
 
-        Files locked by a running etcd are allowed to change. They can be opened only if `refuse_in_use` is false.
+        Changes are tolerated if a running etcd has locked the file. Such a file can be opened only if `refuse_in_use`
+        is false.
         """
         now = unchanged(self._descriptor, self.path, self._before, self._trailer)
         if now is not None:
@@ -132,10 +134,9 @@ class MappedFile:
         )
 
     def close(self) -> None:
-        """Unmap the file and release its lock.
+        """Unmap the file and release its lock, after checking with `require_unchanged` that the file was not modified.
 
-        First, `require_unchanged` checks that the file was not modified while it was being read. This is skipped if the
-        check has already passed, or if `KeyboardInterrupt`, `SystemExit` or `GeneratorExit` is being handled.
+        The check is skipped if it has already passed, or during a `KeyboardInterrupt`, `SystemExit` or `GeneratorExit`.
         """
         if not self._is_open:
             return

@@ -49,8 +49,8 @@ class OpenedStore(Closing):
     ) -> None:
         self.path = path
         self.place = place or path
-        """A path that reopens the same content while this object is open, even if the file at `path` is compressed or
-        has been replaced. For a data directory, this is `path` itself.
+        """A path from which the same data can be opened again until this object is closed. It works even if the
+        original file is compressed or has since been replaced. For a data directory, it equals `path`.
         """
         self.database = database
         """The on-disk database, excluding newer WAL entries. If the data directory has no database, this is an empty
@@ -165,8 +165,8 @@ class OpenedStore(Closing):
     def pages(self, start: Revision = _FROM_THE_START) -> Iterator[RecordPage]:
         """Yield all records in revision order, grouped into pages for `hashkv`. Pages built from the WAL come last.
 
-        Database pages that contain only records older than `start` are skipped, but the first page and the pages from
-        the WAL may still include older records.
+        `start` skips the database pages that contain only older records. Individual records are not filtered, so the
+        first page and the pages from the WAL may still include older ones.
         """
         yield from self._base_pages(mvcc.encode_revision(mvcc.RevisionKey(start, 0)) if start else b"")
         yield from self.tail_pages()
@@ -184,8 +184,8 @@ class OpenedStore(Closing):
                 yield record
 
     def elements(self, start: int = 0) -> Iterable[tuple[bytes, bytes]]:
-        """Return the elements of the `key` bucket from revision `start` onwards. If `start` is 0, `bbolt.build` can
-        copy them without decoding.
+        """Return the raw key-value pairs of the `key` bucket from revision `start` onwards. If `start` is 0, they are
+        returned in a form that `bbolt.build` can copy without decoding.
         """
         return self._elements_from(start) if start else self.all_elements()
 
@@ -241,10 +241,11 @@ class OpenedStore(Closing):
         return f"{kind} {shown(self.path)} ({size_text(self.file_size)})"
 
     def leaf_numbers(self) -> Iterator[int]:
-        """Yield the page numbers of the `key` bucket's leaf pages in order, reading only branch pages.
+        """Yield the page numbers of the `key` bucket's leaf pages in order. Only branch pages are read, and mapped
+        pages are released periodically.
 
-        A very small database stores its records inline in another page and has no such leaves, although `pages` still
-        returns those records. Mapped pages are released periodically.
+        In a very small database, the bucket is stored inline and has no leaf pages, so nothing is yielded. Use `pages`
+        to read its records.
         """
         per_release = _RELEASE_AFTER_BYTES // self.database.page_size
         for count, (_, number) in enumerate(self._records_bucket().leaf_pages(), 1):

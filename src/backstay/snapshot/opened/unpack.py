@@ -40,8 +40,8 @@ class Unpacking:
     """Options for decrypting and decompressing a source, including where to write the result. `environment` is passed
     to gpg.
 
-    The last two fields apply to data directories. `adopt_log` also applies uncommitted WAL entries, and `log_of`
-    returns the WAL directory if it is outside the data directory.
+    Two options apply only to data directories. `adopt_log` causes uncommitted WAL entries to be replayed too. `log_of`
+    is a function that returns the WAL directory if it is outside the data directory.
     """
 
     identities: Callable[[], Sequence[Any]] = _no_identities

@@ -123,8 +123,8 @@ def _tar_entries(archive: tarfile.TarFile, reader: _IndexReader) -> Iterator[_En
 
 
 def _chosen(entries: Iterator[_Entry], where: str) -> Iterator[bytes]:
-    """Yield the content of the snapshot entry. If the archive contains only one file, that file is used regardless of
-    its type so that any corruption is reported.
+    """Yield the content of the snapshot in the archive. If the archive contains only one file, use that file even if it
+    does not look like a snapshot, so that a corrupt snapshot is reported as corrupt.
     """
     every = [entry for entry, _ in zip(entries, range(MOST_ENTRIES), strict=False)]
     heads = [_head(entry) for entry in every]

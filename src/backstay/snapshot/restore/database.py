@@ -95,11 +95,11 @@ def convert_database(
     progress: Progress,
     digest: PendingDigest,
 ) -> RestoreResult:
-    """Create the new database by modifying `file` in place, and move it to `path`. The plan must leave the existing
-    records unchanged. `store` reads from `file`, so it cannot be used afterwards.
+    """Convert the source file `file` into the restored database in place, and move it to `path`. This requires a plan
+    that leaves all existing records unchanged. `store` reads from the same file, so it cannot be used afterwards.
 
-    Like a bbolt transaction, this only appends pages and replaces the meta pages. The old pages are therefore still
-    verified by `digest`, and only the newly written pages are read back and compared here.
+    Like a bbolt transaction, the conversion only appends pages and replaces the meta pages. The source's checksum
+    (`digest`) therefore still verifies the old pages, and only the new pages need to be compared with what was written.
     """
     others = {name: items for name, items in restored_buckets(store, plan, cluster) if name != schema.KEY}
     pages: list[bytes] = []
@@ -127,7 +127,8 @@ def _prove(
 ) -> RestoreResult:
     """Read the new database back, and raise `RestoreUnproven` if it does not match the plan.
 
-    `is_written` receives the file's content and its etcd HASH, and returns whether they match what the caller wrote.
+    The callback `is_written` checks that the file contains what the caller wrote. It receives the file's content and
+    etcd's HASH checksum of the database.
     """
     size = file.size
     progress.begin("proving", size)

@@ -118,11 +118,11 @@ def fill_both[Filled](
     fill: Callable[[Path], Filled],
     write_log: Callable[[Path], None],
 ) -> Filled:
-    """Write a data directory and a separate WAL directory, which cannot be renamed atomically together.
+    """Write a data directory and a separate WAL directory. The two cannot be moved into place in one atomic step.
 
-    The WAL is renamed first, because etcd treats a database without a WAL as a new cluster (see etcd-files, section
-    8.4). If the data directory cannot be renamed, the WAL is deleted. If the process is killed between the two renames,
-    the WAL remains and the next restore does not overwrite it.
+    The WAL is moved first, because etcd would start a new cluster if it found a database without a WAL (see etcd-files,
+    section 8.4). If moving the data directory then fails, the WAL is deleted. If the process is killed between the two
+    steps, the WAL is left behind, and the next restore does not overwrite it.
     """
     of_data = of_log = None
     try:

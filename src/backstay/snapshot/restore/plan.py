@@ -57,8 +57,8 @@ class Changes:
     clear_alarms: bool = False
     leases: LeaseTreatment = LeaseTreatment.KEEP
     dropped_ttl: int = 0
-    """In `keep` mode, leases with this TTL or less are dropped anyway. Dropping them requires a revision bump, because
-    the deletion of their keys is recorded at one of the revisions that the bump skips.
+    """Leases with this TTL or less are dropped even in `keep` mode. This requires a revision bump: deleting their keys
+    needs a revision, and the restore uses one of the revisions that the bump skips.
     """
 
 
@@ -133,8 +133,8 @@ def make_plan(
     """
     bump = _bump(facts, changes)
     assert bump > 1 or not changes.dropped_ttl
-    # Add the bump to the current revision. This differs from etcd's own tool, which adds it to the revision of the
-    # latest record even if the compact revision is higher (see docs/decisions/0002).
+    # Add the bump to the current revision. etcd's own tool adds it to the revision of the latest record instead, which
+    # can be lower than the compact revision (see docs/decisions/0002).
     after = Revision(facts.revision + bump + _deletions(facts, changes))
     if after > mvcc.MAX_REVISION - (ROOM_TO_WRITE if bump else 0):
         raise errors.Usage(
@@ -199,8 +199,11 @@ def _recreated(facts: SourceFacts, changes: Changes) -> tuple[int, ...]:
 
 
 def bump_after(served_revision: int, source_revision: int) -> int:
-    """Return a revision bump that takes the source past `served_revision`. More than the default bump may be needed,
-    because the cluster may have been restored and bumped since the source was backed up.
+    """Return a revision bump that raises the source's revision above `served_revision`, the revision that the cluster
+    has served.
+
+    The default bump may not be enough, because another restore may have bumped the cluster's revision since the backup
+    was taken.
     """
     return DEFAULT_BUMP * (1 + max(0, round((served_revision - source_revision) / DEFAULT_BUMP)))
 
@@ -312,7 +315,9 @@ def _notices(
 
 
 def _revision_notice(facts: SourceFacts, *, offers_options: bool) -> str:
-    """Return the warning for a restore without a revision bump. Watches that wait for a lost revision silently miss events."""
+    """Return the warning for a restore that does not bump the revision. Without a bump, clients that have already seen
+    a higher revision silently miss watch events.
+    """
     if facts.kubernetes_prefix:
         advice = "stop all API servers before you start etcd, then restart all components that watch objects"
     else:

@@ -65,8 +65,8 @@ class SourceFacts:
     needed_bytes: int = 0
     """The minimum size of a database file with the same content."""
     state: tuple[tuple[int, ...], ...] = ()
-    """The identity, size and timestamps of the examined source's files (`OpenedStore.state`). The other fields remain
-    valid as long as these are unchanged.
+    """The identity, size and timestamps that the source's files had when they were examined (`OpenedStore.state`). If
+    the files change, the other fields of this object are out of date.
     """
     encrypted_with: tuple[str, ...] = ()
     """The names of the encryption keys with which `backstay serve` encrypted the values."""
@@ -137,10 +137,11 @@ class PendingDigest(Protocol):
 
 
 class SourceDigest:
-    """A context manager that computes the source's SHA-256 in the background while it is examined and restored.
+    """A context manager that computes the source's SHA-256 in the background, while the source is examined and
+    restored.
 
-    A caller that passes this object to `examine` must call `require` before publishing anything derived from the
-    source.
+    When given this object, `examine` does not wait for the checksum. The caller must therefore verify the checksum by
+    calling `require` before it publishes anything derived from the source.
     """
 
     def __init__(self, store: OpenedStore) -> None:
@@ -219,8 +220,8 @@ def examine(
 def facts_of_contents(
     contents: Contents, *, description: str, file_size: int, revision: Revision, compact_revision: Revision
 ) -> SourceFacts:
-    """Build the source properties that are known without reading the records. The snapshot is assumed to be valid,
-    because only `examine` verifies it.
+    """Describe a source using only what is known without reading its records. The checksum is reported as correct
+    without being checked, because that check is done only by `examine`.
     """
     return SourceFacts(
         description=description,

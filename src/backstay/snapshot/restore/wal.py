@@ -1,9 +1,16 @@
-"""Write the initial WAL of a restored member, a single file that lists the members of the new cluster.
+"""Write the initial WAL of a restored member. It is a single file, not preallocated, that lists the N members of the
+new cluster.
 
-Its records are, in order: a checksum, metadata, a snapshot at index 0 and term 0, one configuration change for each of
-the N members, the hard state, and a snapshot at index N and term 1. The last record is essential because the keys exist
-only in the database, not in WAL entries. Without it, a member that joined later would receive the WAL entries instead
-of the database and would silently be missing all keys. The file is not preallocated.
+The file contains these records, in order:
+
+* a checksum and the metadata
+* a snapshot record at index 0 and term 0
+* one configuration change per member
+* the hard state
+* a snapshot record at index N and term 1
+
+The last record makes etcd send the database to members that join later. Without it, they would receive only the WAL
+entries, which do not contain the restored keys, and would silently be missing all of those keys.
 """
 
 from pathlib import Path

@@ -40,11 +40,11 @@ def restore(
     spare: DurableFile | None = None,
 ) -> RestoreResult:
     """Restore the data directories in `targets` according to `plan`. They are moved into place only if the source's
-    checksum (`digest`) is correct.
+    checksum (`digest`) is correct. To restore several members, pass their common directory as `parent`, which is then
+    moved into place as a whole.
 
-    If `store` is read from a temporary file on the target file system, pass that file as `spare` so that it can be
-    converted into the new database. When several members are restored, their directories are created inside `parent`,
-    which is moved into place as a whole.
+    If `store` is read from a temporary file on the target file system, pass that file as `spare`. Where possible, it is
+    converted into the new database instead of being copied.
 
     Raises `RestoreUnproven` if a file differs from what was written. May also raise `TargetExists`, `TargetFull`,
     `TargetUnwritable` or `InputOutput`.

@@ -3,9 +3,10 @@ docs/decisions/0092.
 
 1. The WAL contains the backup's last entry (`consistent_index`) and the subsequent entries without a gap.
 2. If the backup records the term of that entry, it matches the term in the WAL.
-3. The overlapping history matches. If the WAL contains the cluster's entire history, replaying it must reproduce the
-   backup. Otherwise, the entries that precede the backup must be consistent with its records (`store.overlap`). These
-   writes must also be distinctive, unless the WAL starts with the recovery recorded in the backup.
+3. The history that both contain matches. If the WAL contains the cluster's entire history, replaying it must reproduce
+   the backup. Otherwise, the WAL's earlier writes must match the backup's records (`store.overlap`) and contain enough
+   unique data to rule out a coincidence. Unique data is not required if the WAL starts with the recovery recorded in
+   the backup.
 4. The result matches the member's database and the change archive. `roll` checks this during the replay.
 """
 
@@ -36,10 +37,10 @@ _ALL_KEYS = KeyRange(b"", None)
 
 @dataclass(frozen=True, slots=True)
 class Proof:
-    """The position at which a WAL was found to continue a backup.
+    """The result of verifying that a WAL follows on from a backup, which is the starting point for the replay.
 
-    `state` holds the backup's data, and `stretch` is a range of consecutive WAL entries. The replay starts with the
-    first of these entries after `state.consistent_index`.
+    `state` holds the backup's data, and `stretch` holds the consecutive WAL entries that continue it. The replay starts
+    with the first entry after `state.consistent_index`.
     """
 
     state: Replay
@@ -47,8 +48,8 @@ class Proof:
     logged_after: int
     """The revision after which the WAL contains every write."""
     doubtful_leases: frozenset[int] = frozenset()
-    """The leases in the backup that may be newer than the WAL entry that the backup records as last applied
-    (`consistent_index`).
+    """The leases in the backup that may have been granted after its last applied WAL entry. This is possible because
+    etcd 3.4 does not update `consistent_index` when it grants a lease.
     """
 
 
@@ -89,8 +90,9 @@ def prove(backup: OpenedStore, log: MemberLog, progress: Progress) -> Proof:
     for applied in applied_indexes(state):
         found = _prove_at(backup, log, state, stretch, applied, progress)
         if isinstance(found, Proof):
-            # etcd 3.5.0 to 3.5.2 may not have applied the last entry. For some requests (`_REPEATABLE`), the revision
-            # does not show whether the entry was applied. These requests are safe to repeat, so apply them again.
+            # In etcd 3.5.0 to 3.5.2, the last entry may be recorded as applied although it was not. For some requests
+            # (`_REPEATABLE`), the revision does not show which is the case. Repeating such a request is harmless, so
+            # apply it again.
             is_repeated = len(applied_indexes(state)) > 1 and isinstance(_body(stretch, index), _REPEATABLE)
             state.consistent_index = index - 1 if is_repeated else applied
             return found
@@ -102,8 +104,8 @@ def prove(backup: OpenedStore, log: MemberLog, progress: Progress) -> Proof:
 
 
 def find_contradiction(database: OpenedStore, log: MemberLog, progress: Progress) -> str:
-    """Describe how a member's WAL contradicts its own database, or return an empty string if it does not. Of the two,
-    only the WAL has checksums.
+    """Check a member's database against its own WAL, and describe any contradiction. Return an empty string if none is
+    found. The WAL has checksums, whereas the database does not.
     """
     stretch = log.stretch_with(consistent_index(database.database))
     if stretch is None:
@@ -122,11 +124,11 @@ _REPEATABLE = (requests.LeaseGrant, requests.LeaseRevoke, requests.Alarm, reques
 
 
 def check_first_write(proof: Proof, log: MemberLog, start: int, value: bytes) -> None:
-    """Check that etcd really accepted a put from the first revision that the WAL replay produced. The replay began
-    after WAL entry `start`.
+    """Check that etcd really accepted a put in the first replayed revision. `start` is the index of the WAL entry after
+    which the replay began.
 
-    The put may refer to a lease that had not been granted yet, in which case etcd would have rejected it. If that
-    cannot be ruled out, the roll-forward fails.
+    A backup of etcd 3.4 can contain leases that were granted after that entry. A put that uses such a lease succeeds in
+    the replay, although etcd would have rejected it. If this may have happened, the roll-forward fails.
     """
     lease = mvcc.decode_key_value(value).lease
     earlier = (_body(proof.stretch, index) for index in range(start + 1, proof.state.consistent_index + 1))
@@ -194,12 +196,12 @@ def _prove_at(
 
 
 def _begins_with_recovery(log: MemberLog, stretch: Stretch, backup: OpenedStore, overlap: Overlap) -> bool:
-    """Check whether the WAL contains every write since the last recovery recorded in the backup, and belongs to a
-    member that this recovery created.
+    """Check whether the WAL belongs to a member created by the last recovery that the backup records, and contains
+    every write since that recovery.
 
-    Member IDs show that the WAL and the backup are from the same cluster. The first member of a recovered cluster gets
-    a random ID, and the ID of each later member depends on when it joined. No other cluster can therefore list both
-    IDs.
+    After a recovery, member IDs are enough to identify the cluster. The first member gets a random ID, and the ID of
+    each later member depends on when it joined. If the backup lists both the first member and the WAL's member, the WAL
+    cannot come from another cluster.
     """
     recoveries = decode_recoveries(backup.item(schema.META, schema.RECOVERIES))
     owner = log.stretches.metadata
@@ -207,8 +209,8 @@ def _begins_with_recovery(log: MemberLog, stretch: Stretch, backup: OpenedStore,
         return False
     founder, member = recoveries[-1].member, hex_id(owner.node_id)
     if member == founder:
-        # Accept a WAL that starts at entry 2, because entry 1 only adds the cluster's first member. An embedded server
-        # with encryption enabled deletes that entry with the old segments when it first starts.
+        # The WAL may start at entry 2 instead of entry 1, which only adds the cluster's first member. If encryption is
+        # enabled, the embedded server deletes the segment that contains entry 1 when it first starts.
         return stretch.first_index <= 2
     begins_with_join = [snapshot.index for snapshot in log.stretches.snapshots[:2]] == [0, stretch.first_index - 1]
     return begins_with_join and {founder, member} <= {hex_id(listed.id) for listed in members_of(backup)}
@@ -237,8 +239,8 @@ def _why_not_enough(overlap: Overlap, stretch: Stretch, index: int, *, is_restor
 
 
 def _difference(backup: OpenedStore, state: StoreState, replayed: Replay, index: int, progress: Progress) -> str:
-    """Replay the entries up to `index` into the empty state `replayed`, and describe how the result differs from the
-    backup in `state`.
+    """Rebuild the data from the WAL entries up to `index`, and describe how it differs from the backup. `replayed` is
+    an empty state to replay the entries into, and `state` holds the backup's data.
     """
     stored = iter(backup.all_elements())
     expected = next(stored, None)

@@ -35,11 +35,10 @@ _ENTRIES_PER_STEP = 1_000
 
 
 class Replay(StoreState):
-    """The state of `database` while the WAL entries in `stretch` are replayed. It does not keep history, so it cannot
-    serve read requests.
+    """The state of a database while WAL entries are replayed on top of it. It does not keep history, so it cannot serve
+    read requests.
 
-    The index contains all records from the database. Replayed records are added to it only if they create or delete a
-    key.
+    The key index contains all records from the database, but only those replayed records that create or delete a key.
     """
 
     def __init__(self, database: Database, stretch: Stretch) -> None:
@@ -60,9 +59,10 @@ class Replay(StoreState):
         self._place, self._data = 0, b""
         """The WAL offset and data of the entry being applied."""
         self._assumed_compaction = self.compact_revision if self.compact_revision == self.revision else None
-        """The compact revision, if the cluster may never have compacted at that revision; otherwise None. When a
-        repository drops a backup's revision history, it marks the backup as compacted, even though the cluster may
-        still have had that history.
+        """The backup's compact revision if it may not come from a real compaction, and None otherwise.
+
+        When a repository drops a backup's history, it marks the backup as compacted at its latest revision. The cluster
+        itself may never have compacted that far.
         """
 
     def elements(self, last_index: int, commit: int, progress: Progress) -> Iterator[Element]:

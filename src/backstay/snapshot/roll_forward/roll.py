@@ -122,8 +122,8 @@ class _Roll:
         self._is_adopted = adopt_log and not self._stretch.damage
         self._archive = archive
         self._ahead = ""
-        """A message stating that one of the sources used for cross-checking has newer records than the WAL. Empty if
-        none of them does.
+        """A message for the user if the member's database or the change archive has newer records than the WAL. Empty
+        otherwise.
         """
 
     def new_elements(self) -> Iterator[Element]:

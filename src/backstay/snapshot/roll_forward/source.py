@@ -29,7 +29,8 @@ class RolledSource:
     def described(self, facts: SourceFacts) -> SourceFacts:
         """Return `facts` with the name and checksum status of the original backup instead of the temporary file."""
         description = f"{self.backup.description} plus the WAL in {self.directory}"
-        # As with a data directory, the WAL supplies the writes that are missing from a bare `db` file.
+        # Treat the source as a data directory, because the WAL supplies the writes that a bare `db` file would be
+        # missing.
         return replace(facts, description=description, trailer=self.backup.trailer, is_directory=True)
 
 

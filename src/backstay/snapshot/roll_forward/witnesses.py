@@ -72,8 +72,8 @@ class Witness:
             yield element
 
     def finish(self, revision: int, index: int) -> int:
-        """Finish the cross-check once the replay has reached `revision` at WAL entry `index`. If this source has
-        records beyond `revision`, return its latest revision. Otherwise, return 0.
+        """Finish the cross-check after the replay has ended at `revision` and WAL entry `index`. Return this source's
+        latest revision if it is ahead of the replay, and 0 otherwise.
         """
         while self._next[0] < mvcc.encode_revision(mvcc.RevisionKey(revision + 1, 0)):
             self._skip_missing()
@@ -126,8 +126,8 @@ class DatabaseRemains:
 
 
 class DatabaseWitness(Witness):
-    """A cross-check against the member's database, which may be corrupt. For the range of revisions in `logged`, the
-    records from the WAL are trusted over the database.
+    """A cross-check against the member's database, which may be corrupt. `logged` is the range of revisions whose
+    writes are in the WAL. Within that range, the WAL is trusted more than the database.
     """
 
     def __init__(self, remains: DatabaseRemains, compact_revision: int, logged: range) -> None:
@@ -136,12 +136,12 @@ class DatabaseWitness(Witness):
         self._is_compacted = remains.roots.keeps_its_pages and remains.finished_compaction >= compact_revision
 
     def finish(self, revision: int, index: int) -> int:
-        """Finish comparing the member's database with the backup, and also check that their revision numbers are
-        consistent. Comparing records is not enough: after a restore that bumped the revision, the two may have no
+        """Finish the cross-check, and also check that the revision of the member's database is plausible. Comparing
+        records is not enough, because after a restore with a revision bump, the database and the backup may have no
         revision in common.
 
-        The check relies on each WAL entry adding at most one revision. It allows for a database that does not yet
-        reflect its last entry (see `overlap.applied_indexes`).
+        Each WAL entry adds at most one revision, which limits the revision that the database can have reached. The
+        check allows for etcd not having applied the last entry yet (see `overlap.applied_indexes`).
         """
         newest, own = super().finish(revision, index), self._remains.revision
         ahead = self._remains.consistent_index - index
@@ -173,9 +173,9 @@ class DatabaseWitness(Witness):
             return False
         if mvcc.decode_revision(key).main in self._logged:
             return True
-        # Distinguish corruption from a value that belongs to a different revision history. Corruption typically repeats
-        # a single byte or overwrites part of a value with noise. A value from another history would instead contain
-        # different text, or be a completely different binary value.
+        # Decide whether the value is corrupt or was written by a cluster with a different history. Corruption typically
+        # fills a region with one repeated byte or overwrites part of the value with noise. In a different history, the
+        # value would contain other text or completely different binary data.
         changed = [byte for byte, right in zip(found, expected, strict=True) if byte != right]
         return not _TEXT.issuperset(changed) and (
             len(set(changed)) == 1 or len(changed) < _NEARLY_ALL * len(ours.value)

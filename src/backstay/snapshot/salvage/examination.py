@@ -53,8 +53,8 @@ def examine(damaged: DamagedStore, progress: Progress, *, without_doubtful: bool
         salvage.tally.missing.insert(0, Missing(1, salvage.unknown_until))
     is_end_known = pages.reaches_the_end or salvage.log_has_the_end or salvage.replayed is not None
     if not is_end_known and all(missing.last for missing in salvage.missing):
-        # Without the WAL, it is unknown how many of the latest records were lost. If the file was truncated, at least
-        # some were.
+        # The latest records may have been lost, and without the WAL there is no way to tell how many. If the file is
+        # truncated, some of them have certainly been lost.
         found = 0 if damaged.database.missing_bytes else salvage.tally.counts[Origin.STRAY]
         salvage.tally.missing.append(Missing(salvage.revision + 1, 0, found=found))
     salvage.keeps_history = not salvage.tally.missing

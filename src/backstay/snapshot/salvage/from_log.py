@@ -55,8 +55,8 @@ def _apply_tail(salvage: Salvage, log: LogRemains) -> None:
     gone = _joined((missing.first, max(missing.first, missing.last or known.last)) for missing in known.missing)
     revision = Revision(max([known.last, compact, 1, *(last for _, last in gone)]))
     reaches_the_end = pages.reaches_the_end and applied is not None
-    # A stale version of a lost page can contain part of a transaction, which makes its revision appear complete when it
-    # is not.
+    # Also look for missing records in all revisions that a lost page covered. If an old copy of that page contains only
+    # part of a transaction, the revision appears complete when it is not.
     suspect = _joined([*gone, *(revisions_of(hole, known.last) for hole in pages.holes)])
     if suspect or not reaches_the_end:
         named = {damage.revision: damage.user_key for damage in pages.damaged.values() if damage.user_key}
@@ -64,7 +64,8 @@ def _apply_tail(salvage: Salvage, log: LogRemains) -> None:
         def is_lost(main: int) -> bool:
             return holds(suspect, main)
 
-        # Pages that the B+ tree no longer leads to may contain records that are newer than the last applied WAL entry.
+        # If the end of the B+ tree is unreadable, search the whole WAL. The records found on pages outside the tree may
+        # be newer than the entry that the database records as last applied.
         newest = applied if applied is not None and pages.reaches_the_end else log.last_index
         found = recover_records(log, newest, lambda: pages, is_lost, compact, named)
         salvage.recovered, salvage.explained = tuple(found.items), found.explained
@@ -72,8 +73,8 @@ def _apply_tail(salvage: Salvage, log: LogRemains) -> None:
         if found.estimated:
             salvage.notes += (f"WAL records with an estimated revision: {found.estimated}",)
         if not reaches_the_end and found.last is not None and found.last.main == known.last:
-            # The end of the database is lost, but the WAL also contains the writes after the last readable page, so
-            # replay them from there.
+            # The end of the database is lost, but its last readable write was found in the WAL. Replay the WAL from the
+            # next entry to recover the rest.
             start, revision = found.last.index + 1, Revision(found.last.main)
             salvage.log_has_the_end = found.last.index == applied and found.last.main in found.explained
         elif not reaches_the_end:

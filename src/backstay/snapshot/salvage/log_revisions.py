@@ -86,12 +86,12 @@ def recover_records(
 
 
 def _find_anchors(log: LogRemains, applied: int, items: Iterable[Item]) -> dict[Anchor, int]:
-    """Find the writes that appear both in the WAL and on a database page. These writes are called anchors, because each
-    one ties a WAL index to a revision.
+    """Match WAL entries to the records on readable database pages. Each match is called an anchor, because it ties a
+    WAL index to a revision.
 
-    A WAL entry matches a record if their keys and values are equal. If several entries match, the latest possible one
-    becomes the anchor. The result maps each anchor to the index of the previous matching entry, or to 0 if there is
-    none.
+    An entry matches a record if it writes the same key and value. If several entries match, the latest possible one is
+    chosen. The result maps each anchor to the index of the previous entry with the same key and value, or to 0 if there
+    is none.
     """
     indexes_by_content: dict[int, list[int]] = {}
     for entry in log.entries(log.first_index):
@@ -113,8 +113,8 @@ def _find_anchors(log: LogRemains, applied: int, items: Iterable[Item]) -> dict[
         indexes = indexes_by_content.get(content)
         if not indexes:
             continue
-        # Every revision needs at least one WAL entry. This revision's entry must therefore precede the next matched
-        # entry by at least the difference between their revisions.
+        # Each WAL entry creates at most one revision. If the next anchor is N revisions later, the entry for this
+        # revision must therefore be at least N entries before it.
         latest = later.index - (later.main - main) if later is not None else applied
         position = bisect_left(indexes, latest + 1)
         if position:
@@ -179,8 +179,8 @@ def _without_failed(logged: LoggedWrites, writes: Sequence[Write]) -> list[Write
             if change.value is None:
                 newest[change.key] = 0, True
             elif change.key in wanted:
-                # If this write's revision is unknown, use a lower bound: one more than the revision that the write
-                # expected the key to have.
+                # If this write's revision is unknown, use a lower bound. The write must be newer than the mod revision
+                # that it compared the key with.
                 main = mains.get(write.index)
                 newest[change.key] = (main, True) if main else (write.expected.get(change.key, 0) + 1, False)
     return successful
@@ -204,10 +204,10 @@ def _without_contradicted(logged: LoggedWrites, writes: Sequence[Write], before:
 
 
 def _is_false(newest: tuple[int, bool] | None, expected: int) -> bool:
-    """Check whether a key certainly did not have the revision `expected`.
+    """Check whether a comparison of a key's mod revision with `expected` must have failed.
 
-    `newest` describes the previous write to the key: its revision, and whether that number is exact or a lower bound.
-    It is None if the WAL contains no earlier write to the key.
+    `newest` is a pair that describes the previous write to the key: its revision, and whether that revision is exact or
+    only a lower bound. It is None if the WAL contains no earlier write to the key.
     """
     if newest is None:
         return expected == 1  # Revision 1 is the empty database, so no key can have it.
@@ -262,12 +262,12 @@ def make_records(
     from_log: Mapping[tuple[int, bytes], tuple[int, int]],
     compacted: Container[tuple[int, bytes]],
 ) -> tuple[list[Item], set[int]]:
-    """Rebuild lost database records from the WAL writes in `writes`, which is keyed by revision. Return the records,
-    and the revisions that turned out to be assigned to the wrong write.
+    """Rebuild lost database records from the WAL. `writes` maps each revision to the write that is believed to have
+    created it. Return the records, and the revisions for which this mapping turned out to be wrong.
 
-    Each record needs its key's create revision and version. These are derived from the key's previous or next record in
-    `items`, the records on readable pages. If that is not possible, they are taken from `from_log` (see
-    `versions_in_log`). If these values contradict the revision assigned to a write, the assignment must be wrong.
+    A record needs its key's create revision and version. They are derived from the neighbouring records of the same key
+    on readable pages (`items`), or otherwise from earlier WAL writes (`from_log`, see `versions_in_log`). If they
+    contradict the write's revision, the mapping is wrong.
     """
     keys = {change.key for write in writes.values() for change in write.changes}
     histories: dict[bytes, list[Record]] = {key: [] for key in keys}
@@ -306,11 +306,11 @@ def make_records(
 def _lacking_changes(
     main: int, write: Write, existing: Mapping[bytes, int], histories: Mapping[bytes, Sequence[Record]]
 ) -> dict[int, Change] | None:
-    """Return the changes in a WAL write that have no record in the database, keyed by sub-revision. `main` is the
-    write's revision.
+    """Return the changes in a WAL write whose records are missing from the database, keyed by sub-revision. Return None
+    if the write does not match the records that the database does have.
 
-    `existing` describes the records that were found at this revision, and maps each key to its sub-revision. Return
-    None if those records are inconsistent with the write.
+    `main` is the write's revision. `existing` maps each key that has a record at that revision to the record's
+    sub-revision.
     """
 
     def has_record(change: Change) -> bool:
@@ -336,11 +336,11 @@ def _lacking_changes(
 
 
 def versions_in_log(logged: LoggedWrites, writes: Mapping[int, Write]) -> dict[tuple[int, bytes], tuple[int, int]]:
-    """Work out the create revision and version that each key had after each WAL entry. The result is keyed by (WAL
-    index, key) and covers only the keys modified by `writes`.
+    """Compute the create revision and version of keys by following their writes through the WAL. The result is keyed by
+    (WAL index, key) and covers only the keys modified by `writes`.
 
-    If a key was created before the WAL starts, its create revision is unknown. The first write to the key shows only
-    which revision it replaced. That revision is then used as the create revision, although the key may be older.
+    The create revision of a key that is older than the WAL is unknown. It is approximated by the mod revision that the
+    first write to the key expected, although the key may have been created earlier.
     """
     keys = {change.key for write in writes.values() for change in write.changes}
     mains = {write.index: main for main, write in writes.items()}

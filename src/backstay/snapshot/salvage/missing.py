@@ -1,13 +1,17 @@
-"""Identify lost records as precisely as possible, by key or otherwise by revision, in a single pass over the recovered
-records.
+"""Work out which records have been lost, in a single pass over the recovered records. A lost record is identified by
+its key if possible, and otherwise by its revision.
 
-* After the compact revision, any revision without a record has been lost, because every revision has at least one
-  record.
-* Up to the compact revision, records may have been removed by compaction. However, branch pages still contain the first
-  revision of each unreadable leaf page, and a partly readable page contains the revisions of its records.
+Above the compact revision, every revision has at least one record, so a revision without records has been lost.
 
-The key of a lost record is known if a later record of that key refers to it as its create revision, if the WAL contains
-the write, or if only the value is corrupt.
+At or below the compact revision, a missing record may have been removed by compaction. Losses there are detected from
+the B+ tree instead: a branch page contains the first revision of each unreadable leaf page, and a partly readable page
+contains the revisions of its records.
+
+The key of a lost record is known in these cases:
+
+* The record created the key, and a later record of that key has survived.
+* The WAL contains the write.
+* Only the record's value is corrupt.
 """
 
 from bisect import bisect_right, insort
@@ -68,13 +72,12 @@ def count(
     named: Mapping[int, bytes] | None = None,
     explained: Container[int] = (),
 ) -> Tally:
-    """Count the salvaged records in `items` and list the records that are missing between and after them. `items` must
-    be in revision order.
+    """Count the salvaged records in `items`, which must be in revision order, and list the records that are missing.
 
-    * `damaged` contains the corrupt records and is filled in while `items` is read. Some of these records also have an
-      intact version in `items`.
-    * `named` maps lost revisions to their keys, where the WAL shows the key.
-    * `explained` contains the revisions whose writes are known.
+    * `damaged`: the corrupt records, which are added to this mapping while `items` is read. A corrupt record is not
+      missing if `items` contains an intact copy.
+    * `named`: the key of each lost revision, where the WAL reveals it.
+    * `explained`: the lost revisions whose writes were found in the WAL.
     """
     tally, gaps, damaged = Tally(), _Gaps(max(compact, 1)), damaged if damaged is not None else {}
     old = _OldHoles(holes, compact)
@@ -109,8 +112,8 @@ def count(
         tally.last = revision.main
     lost = [damage for key, damage in damaged.items() if key not in intact]
     gaps.reach(max(end, *(damage.revision + 1 for damage in lost), 0))
-    # A lost page does not always leave a gap in the revisions. If it started in the middle of a transaction, it may
-    # have contained only the rest of that transaction, so count that revision as missing too.
+    # Also count the first revision of each lost page as missing. If the page started in the middle of a transaction,
+    # earlier records of that revision survive, so the loss would not show up as a gap.
     for main in map(_main, unseen):
         gaps.add(main)
     known |= {damage.revision: damage.user_key for damage in lost if damage.user_key}
@@ -120,8 +123,8 @@ def count(
     tally.missing += old.missing(explained)
     unnamed = {damage.revision for damage in lost if damage.revision <= compact and damage.revision not in known}
     tally.missing += [Missing(main, main) for main in unnamed if main not in explained]
-    # Records that were lost after the last readable record do not show up as a gap, so add them separately. The branch
-    # page shows the revision at which the lost page starts, but not the revision at which it ends.
+    # A lost page at the end of the tree does not show up as a gap between records, so report it separately. The range
+    # is open-ended, because the branch page contains only the first revision of the lost page.
     if end > max(tally.last, compact) and end not in known:
         tally.missing.append(Missing(end, 0))
     tally.missing.sort(key=lambda missing: (missing.first, missing.key))
@@ -149,8 +152,8 @@ class _OldHoles:
             self._found[position] += 1
 
     def missing(self, explained: Container[int]) -> Iterator[Missing]:
-        """Yield the range of revisions that was lost in each gap in the B+ tree. A gap is skipped if the writes of all
-        of its revisions are known.
+        """Yield the range of lost revisions for each unreadable part of the B+ tree. Skip a part if the writes of all
+        its revisions were found in the WAL.
         """
         for hole, found in zip(self._holes, self._found, strict=True):
             first, last = revisions_of(hole, self._compact)
@@ -175,8 +178,8 @@ def holds(ranges: Sequence[tuple[int, int]], main: int) -> bool:
 
 
 def _main(bound: bytes | None) -> int:
-    """Convert one end of a range of database keys to a revision number. Return 0 if the range is open at that end. If
-    the bound lies immediately after a record with sub-revision 0, return the next revision.
+    """Return the revision at one end of a range of bbolt keys, or 0 if that end is unbounded. A bound that lies
+    immediately after the first record of a revision is rounded up to the next revision.
     """
     if bound is None or len(bound) < mvcc.KEY_SIZE:
         return 0
@@ -201,7 +204,7 @@ class _Gaps:
         self._main, self._sub = main, sub
 
     def reach(self, main: int) -> None:
-        """Record a gap for the revisions after the last record and before `main`, which are known to have existed."""
+        """Mark the revisions between the last record and `main` as missing. The caller knows that these revisions existed."""
         if main > self._main + 1:
             self._gaps.append((self._main + 1, main - 1))
 

@@ -75,8 +75,8 @@ _EVERYTHING = Hole(b"", None, 0, "")
 
 
 class PageRecords:
-    """An iterable over the readable records of a corrupt database. `holes` lists the unreadable parts of the B+tree,
-    and iterating populates `damaged`.
+    """An iterable over the readable records of a corrupt database. `holes` lists the unreadable parts of the B+ tree.
+    Corrupt records are collected in `damaged` during iteration.
     """
 
     def __init__(self, database: Database, roots: Roots, compact: Revision, progress: Progress) -> None:
@@ -86,8 +86,8 @@ class PageRecords:
         self._database, self._compact, self._progress = database, compact, progress
         self._leaves, self._places = array("Q"), list[int]()
         self._kept: dict[int, Found] = {}
-        """A cache of the inline buckets and corrupt leaf pages, which `leaf_at` cannot read again. It is keyed by their
-        index in `_leaves`.
+        """The leaves that must be kept in memory because `leaf_at` cannot read them again: inline buckets and corrupt
+        pages. They are keyed by their index in `_leaves`.
         """
         self._in_tree = bytearray(pages_in_file(database) + 1)
         last = b""
@@ -194,7 +194,8 @@ class PageRecords:
         for _, key_at, value_at, end in spans:
             key, value = data[key_at:value_at], data[value_at:end]
             record = decoded(key, value)
-            # The user value is the last part of the record, followed at most by a few bytes for the lease.
+            # Locate the etcd value from the end of the record. It is the last field, apart from a few bytes for an
+            # optional lease ID.
             start, stop = data_at + end - (len(record.value) if record else 0), data_at + end
             is_lost = record is None or (
                 found.page_count > 1
@@ -255,8 +256,8 @@ class PageRecords:
                 holders.append(heapq.heappop(heads))
             if hole.lower <= least and (hole.upper is None or least < hole.upper):
                 origin = self._origin(least, [stray for _, stray, _, _ in holders])
-                # Another page may contain records from both before and after this one, but not this record itself. That
-                # shows that the record was removed by a compaction.
+                # If another page contains both earlier and later records but not this one, this record must have been
+                # removed by a compaction.
                 is_gone = origin is Origin.DOUBTFUL and any(stray in begun for _, stray, _, _ in heads)
                 if not is_gone or least in self.damaged:
                     yield holders[0][2]._replace(origin=origin)

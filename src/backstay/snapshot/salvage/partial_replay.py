@@ -1,12 +1,12 @@
-"""Apply the writes in the WAL as etcd would, even if records that they depend on have been lost from the database.
+"""Apply the writes in the WAL as etcd would, even if they depend on records that have been lost from the database.
 
-If the WAL still contains the entire history, all entries are applied to an empty database, which reproduces that
-history. Otherwise, the entries missing from the database are applied on top of the recovered records.
+If the WAL still contains the entire history, all entries are applied to an empty database. Otherwise, the entries
+missing from the database are applied on top of the recovered records.
 
 Kubernetes writes are conditional, as in "if KEY is still at revision 4711, then ...". If the record for revision 4711
-has been lost, the write would now fail even though it was acknowledged. A comparison is therefore treated as true if it
-expects a revision that the database has reached but that is later than all known revisions of the key. The comparison
-also reveals which key was written at that revision.
+has been lost, the replay would reject a write that etcd acknowledged. The condition is therefore treated as true if the
+database has reached revision 4711 and all known records of KEY are older. The condition also reveals that the lost
+record belonged to KEY.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -34,10 +34,10 @@ Buckets = Mapping[bytes, Mapping[bytes, bytes]]
 class Replayed:
     """The result of replaying the WAL.
 
-    `lost` maps the revision of each missing record to its key. These records are known only because a transaction in
-    the WAL compares against them.
+    `lost` maps the revision of each lost record to its key. Such a loss is detected when a transaction in the WAL
+    expects a record that the database does not contain.
 
-    If `is_estimated` is true, the revision numbers are approximate. A transaction may then compare against a revision
+    If `is_estimated` is true, the replay's revision numbers are approximate, so a transaction may expect a revision
     that the replay has not reached yet.
     """
 
@@ -133,7 +133,8 @@ def _apply(replayed: Replayed, entry: LogEntry, *, is_lenient: bool = False) -> 
 def _without_lost(replayed: Replayed, body: requests.Txn) -> requests.Txn:
     """Return the transaction without the comparisons that refer to lost records."""
     state, kept = replayed.state, []
-    # If the revision is only an estimate, the real revision may be higher by up to one for each applied entry.
+    # Find the highest revision that etcd can have reached. If the revision is an estimate, allow one extra revision for
+    # each entry applied so far.
     reach = state.revision + (replayed.entry_count if replayed.is_estimated else 0)
     changed = {part.key for operation in body.success if (part := operation.put or operation.delete_range) is not None}
     for comparison in body.compare:
@@ -155,10 +156,11 @@ def _without_lost(replayed: Replayed, body: requests.Txn) -> requests.Txn:
 
 
 def logged_items(replayed: Replayed, compact: Revision) -> Iterator[Item]:
-    """Yield the records from the WAL, omitting those superseded at or before the compact revision.
+    """Yield the records replayed from the WAL. At or below the compact revision, yield only the latest record of each
+    key.
 
-    Compacted tombstones are kept, because the database may still contain an older put that would otherwise resurrect
-    the key.
+    Unlike a real compaction, this keeps tombstones. The database may still contain an older put of a deleted key, and
+    without the tombstone that key would reappear.
     """
     newest: dict[bytes, RevisionKey] = {}
     for revision, item in replayed.records():

@@ -22,12 +22,11 @@ from backstay.formats.bbolt.damaged_file import NO_ROOT, Found, Hole, branch_at,
 
 @dataclass(frozen=True, slots=True)
 class Roots:
-    """The bucket headers found in a corrupt database. `is_newest` is false if they may not be from the last
-    transaction.
+    """The bucket headers found in a corrupt database, which point to the root page of each bucket.
 
-    `keeps_its_pages` indicates whether the pages that the headers refer to are safe from reuse. bbolt guarantees this
-    only for the two transactions that its meta pages reference, so the field is false if the headers come from an older
-    tree.
+    * `is_newest`: whether the headers are known to come from the last transaction.
+    * `keeps_its_pages`: whether their pages cannot have been reused. bbolt protects only the pages of the two
+      transactions that its meta pages refer to, so this is false for older headers.
     """
 
     headers: Mapping[bytes, bytes] = field(default_factory=dict)

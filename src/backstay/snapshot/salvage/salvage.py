@@ -33,7 +33,7 @@ class Salvage:
     found_by: str
     log_is_whole: bool = False
     log_has_the_end: bool = False
-    """Whether the WAL confirms that the database had no transactions after the latest one found on its readable pages."""
+    """Whether the WAL confirms that the latest transaction on the readable pages was also the database's last transaction."""
     log_entries: int = 0
     corrected: int = 0
     missing_entries: tuple[MissingEntry, ...] = ()
@@ -45,7 +45,9 @@ class Salvage:
     recovered: tuple[Item, ...] = ()
     """The lost records that were recovered from the WAL."""
     explained: frozenset[int] = frozenset()
-    """The lost revisions whose writes were found in the WAL. They are used to avoid reporting compacted records as missing."""
+    """The lost revisions whose writes were found in the WAL. Any of their records that are absent because of compaction
+    are not reported as missing.
+    """
     incomplete: frozenset[int] = frozenset()
     """The revisions for which the WAL supplied only some of the records."""
     replayed: Replayed | None = None

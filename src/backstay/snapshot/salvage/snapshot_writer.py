@@ -52,8 +52,8 @@ def _write(salvage: Salvage, target: Path, disk: Disk, progress: Progress) -> st
 def _records(salvage: Salvage) -> Iterator[Element]:
     """Return the salvaged records, omitting those that compaction would remove.
 
-    Some of the compacted records may have been lost without the salvage detecting it. Keeping the others would then
-    leave gaps in the version numbers of their keys, so all of them are dropped.
+    The loss of an already compacted record can go undetected. If the key's other compacted records were kept, its
+    version numbers would then have a gap.
     """
     heads = ((pack(mvcc.decode_revision(item.key)), item.user_key) for item in salvage.items())
     survives = survivor_test(heads, salvage.written_compact_revision)

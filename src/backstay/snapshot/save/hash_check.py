@@ -160,8 +160,9 @@ def _ask_once(member: HashSource, revision: Revision, compact_revision: Revision
 def _newest_at(member: HashSource, revision: Revision) -> HashKV | None:
     """Return the hash at the member's latest revision, or None if that revision is not `revision`.
 
-    Before 3.6, etcd reads the revision for its response after computing the hash, so the hash may belong to an older
-    revision. If two consecutive responses report the same revision, the second hash must belong to that revision.
+    The member is asked twice. Before 3.6, etcd computes the hash first and reads the revision afterwards, so a
+    concurrent write can make the two inconsistent. If both responses report the same revision, the second hash must
+    belong to that revision.
     """
     answers = [member.ask(_NEWEST), member.ask(_NEWEST)]
     return answers[1] if all(answer.revision == revision for answer in answers) else None

@@ -46,12 +46,12 @@ MODE = 0o600
 _PAUSES = (0.5, 2.0, 4.0)
 """The delay in seconds before each retry when a lagging follower has sent a stale snapshot."""
 _QUICKLY_HASHED_BYTES = 128 << 20
-"""The largest database size for which every backup asks all members to compute a new HashKV. A new hash has the
-advantage that it also covers the latest writes.
+"""The database size up to which every backup asks all members to compute a fresh HashKV. Unlike a stored hash, a fresh
+hash covers the latest writes.
 
-A member blocks writes while computing HashKV, for about half a second per GiB. Backups of larger databases therefore
-rely on `stored_hash_check`. They do not ask the member that sent the snapshot to hash the snapshot's revision, because
-that hash would cover the same pages as the SHA-256 that was just received.
+Computing HashKV blocks a member's writes for about half a second per GiB, so backups of larger databases use
+`stored_hash_check` instead. These backups do not ask the member that sent the snapshot for a fresh hash, because it
+would only hash the pages that the snapshot's SHA-256 already covers.
 """
 
 
@@ -125,9 +125,9 @@ def save(
 ) -> SaveReport:
     """Save a verified snapshot to `path`. The file must not exist yet, unless `replaces` is set.
 
-    The optional callback `beside` lets a backup start reading the snapshot early. It is called with the temporary path
-    once the file is complete, but before the file is verified. If this callback is given, the report includes the
-    `classification` of the records where possible.
+    A backup can start reading the snapshot while it is being verified, by passing the callback `beside`. The callback
+    receives the temporary path as soon as the file is complete. In that case the verification also classifies the
+    records for the backup, where possible, and returns the result in the report's `classification` field.
 
     May raise `TargetExists`, `TargetUnwritable`, `TargetFull`, `InputOutput`, `StreamBroken`, `SnapshotInvalid`,
     `MembersDisagree` or any error from the stream. An error does not leave a file behind.
@@ -155,13 +155,12 @@ def saved_without_name(
     state: Path | None = None,
     beside: Callable[[Path], None] | None = None,
 ) -> Iterator[SaveReport]:
-    """Save a verified snapshot to an anonymous file in `directory`. The file is deleted at the end of the `with` block.
+    """Save a verified snapshot to an anonymous file in `directory`. The file can be opened at the report's `path` until
+    the `with` block ends, and is then deleted. The results of comparing the members' hashes are stored in the `state`
+    directory.
 
-    Inside the block, the file can be opened at the report's `path`. The results of comparing the members' data are kept
-    in the `state` directory.
-
-    Raises the same errors as `save`, except when some members differ from the snapshot but the largest group of members
-    matches it. The differing members are then reported as findings instead of as an error.
+    Raises the same errors as `save`, with one exception: diverged members are only reported as findings, provided that
+    the snapshot matches the largest group of members.
     """
     began = clock.monotonic()
     with translated(directory):
@@ -251,8 +250,8 @@ def _prove_backup(
 ) -> SaveProof:
     """Verify a snapshot that will be stored as a backup.
 
-    This differs from `_prove` in two ways. It avoids pausing etcd's writes if the database is large. It also accepts
-    members whose data differs from the snapshot, provided that the matching members form the largest group.
+    Unlike the check for an ordinary snapshot file (`_prove`), this avoids pausing etcd's writes if the database is
+    large. It also tolerates diverged members, provided that the snapshot matches the largest group of members.
     """
     is_small = path.stat().st_size <= _QUICKLY_HASHED_BYTES
     history = HashHistoryFile(state, source.cluster_id)
@@ -276,8 +275,8 @@ def _prove_backup(
 
     proof = compared_with(stored.due)
     comparisons = (*proof.comparisons, *stored.comparisons)
-    # A stored hash may have been computed before the data became corrupt. It must therefore not count towards a
-    # majority against a freshly computed hash.
+    # If a fresh hash differs, get fresh hashes from all other members. A stored hash may predate the corruption, so it
+    # must not outvote a fresh one.
     has_new_difference = bool(largest_other_group(proof.comparisons))
     if stored.due != source.others and (has_new_difference or _is_tie(source.hashes, comparisons)):
         proof = compared_with(source.others)

@@ -1,10 +1,9 @@
 """Compare members during the backup of a large database without pausing their writes.
 
-Members store a hash at each compaction, and reading these hashes is cheap. Unless a difference has been found, members
-have to compute a fresh hash only if one of them has gone almost a day without being compared through stored hashes.
-This happens if:
+Members store a hash at each compaction, and reading these hashes is cheap. A fresh hash is normally needed only if a
+member's stored hashes could not be compared for almost a day. This happens if:
 
-* its etcd release is too old
+* the member's etcd release is too old
 * compaction is not running
 * the member was restarted before this host first compared it
 """
@@ -106,11 +105,10 @@ def note_fresh_hashes(
 
 
 def _due(sender: HashSource, others: Sequence[HashSource], history: HashHistory, now: float) -> tuple[HashSource, ...]:
-    """Return the members that must compute a fresh hash, which never include the member that sent the snapshot
-    (`sender`).
+    """Return the members that must compute a fresh hash. Normally, these are the members that are due for a check.
 
-    Normally these are the members that are due for a check. If the sender itself is due, all other members are returned
-    so that their hashes are compared with its snapshot.
+    The member that sent the snapshot (`sender`) is never asked. If it is due, all other members are asked instead, so
+    that their hashes can be compared with its snapshot.
     """
     if history.is_due(sender.member_id, now):
         return tuple(others)

@@ -1,8 +1,8 @@
-"""Finds the versions of selected keys that were overwritten or deleted between two backups, for searches that span many
-backups.
+"""Finds the old values of selected keys that were overwritten or deleted between two backups. This is used for searches
+that span many backups.
 
-Consecutive backups share most of their data files, so each file is read only once. The records of the selected keys are
-kept in memory.
+Consecutive backups share most of their data files. The records of the selected keys are therefore kept in memory, so
+that each file is read only once.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -67,8 +67,8 @@ class ReplacedVersions:
             if reference.name in self._runs:
                 runs[reference.name] = self._runs[reference.name]
             elif reference.kind not in (ObjectClass.ENTRIES, ObjectClass.COMPANIONS):
-                # A base (full backup) data file is verified by checking its footer against the manifest. The other
-                # files are small enough that hashing them completely is cheaper.
+                # Verify the large data file of a full backup by checking only its footer against the backup's manifest.
+                # The other files are small, so it is cheaper to hash them completely.
                 reader = point.chain()[0] if reference.kind is ObjectClass.BASE else point.run(reference)
                 reader.authenticate()
                 chosen = [record for record in reader.within(b"", b"", seek=self._seek) if self._is_chosen(record.key)]

@@ -156,14 +156,14 @@ class RepositorySource(Closing):
             yield from (_record(record) for record in found)
 
     def deleted_keys(self, first: Revision, seek: Seek) -> set[bytes]:
-        """Return the keys that were deleted at or after revision `first`, except keys that `seek` skips. Unlike
-        `records`, this method does not merge or sort records.
+        """Return the keys that were deleted at or after revision `first`. `seek` identifies the keys to skip. Unlike
+        `records`, this method does not have to merge or sort any records.
         """
         return set(self._view.deleted_keys(range(max(first, 1), self._revision + 1), seek))
 
     def stored_entries(self, revision: Revision = NEWEST) -> Iterator[tuple[Entry, int, bool]]:
-        """Iterate over all stored records up to `revision`, sorted by key. Each item contains the entry, its revision
-        and whether it is a deletion.
+        """Iterate over all stored records up to `revision`, sorted by key. Each item is a tuple of the key's metadata,
+        the record's revision and whether the record is a deletion.
         """
         at = self._checked(revision)
         found = (fields for fields in self._view.all_fields() if 1 <= fields[_MAIN] <= at)
@@ -189,8 +189,8 @@ class RepositorySource(Closing):
                 yield record
 
     def _shows(self, record: StoredRecord) -> bool:
-        # Hide records without a key, which are markers left by a restore with a revision bump, and records at revision
-        # 0, which no etcd release indexes.
+        # Hide two kinds of records that etcd does not serve: the keyless marker that a restore with a revision bump
+        # leaves behind, and records at revision 0.
         return bool(record.key) and 1 <= record.main <= self._revision
 
 

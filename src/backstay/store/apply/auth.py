@@ -148,8 +148,8 @@ def grant_permission(access: AccessRules, request: requests.RoleGrantPermission)
         raise Refused(request_errors.INVALID_AUTH_MANAGEMENT)
     role = _role(access, request.name)
     permission = Permission(permission_type(given.kind), given.key, given.range_end)
-    # As in etcd, only the first permission with the same key is compared. If its range end differs, a new permission is
-    # added.
+    # As in etcd, check only the first existing permission that starts at this key. If that permission has a different
+    # range end, add a new permission instead of updating it.
     same_key = [at for at, granted in enumerate(role.permissions) if granted.key == given.key]
     permissions = list(role.permissions)
     if same_key and permissions[same_key[0]].range_end == given.range_end:

@@ -189,8 +189,9 @@ def _shorten_log(store: DurableStore, plan: CheckpointPlan, snap: Path) -> None:
     Raft snapshots.
     """
     if plan.index <= FOUNDING_ENTRY:
-        # Do not write a snapshot record at the first entry. Readers would conclude that the directory was created by a
-        # restore, and that the WAL therefore does not contain all keys (see `wal.follows_a_restore`).
+        # Do not write a snapshot record for the first entry, because that is how a restored data directory is
+        # recognised. Readers would wrongly conclude that the WAL does not contain the entire history (see
+        # `wal.follows_a_restore`).
         return
     name = RaftSnapshotName(plan.term, plan.index)
     if not file_status.exists(snap / str(name)):

@@ -124,8 +124,8 @@ def _sealed_again(records: Iterable[Item], sealing: Sealing) -> Iterator[Item]:
 
 
 def _records(database: Database, state: StoreState, compacted: Revision) -> Iterable[Item]:
-    """Return the records that survive the latest compaction. The history before revision `compacted` has already been
-    removed from `database`.
+    """Return the records that survive the latest compaction. `compacted` is the revision up to which the database file
+    has already been compacted.
     """
     newer = map(mvcc.encode_record, state.records())
     if (records := database.bucket(schema.KEY)) is None:

@@ -87,8 +87,8 @@ class Journal:
 
     @property
     def watermark(self) -> native.extension.Watermark | None:
-        """The marker of how far the WAL has been flushed to disk. The native extension reads it to determine which
-        submitted writes are durable. None if the journal uses the Python writer.
+        """The position up to which the WAL has been flushed to disk, which tells the native extension which writes are
+        durable. None if the WAL is written by the Python implementation.
         """
         return self._writer.watermark if isinstance(self._writer, NativeLogWriter) else None
 
@@ -156,8 +156,8 @@ def _stopped(where: str, why: str) -> BackstayError:
 
 
 class NativeLogWriter:
-    """A WAL writer that encodes, writes and syncs without holding the GIL. In tests, it performs every operation
-    through the test's `StoreDisk`.
+    """A WAL writer that uses the native extension to encode, write and sync entries without holding the GIL. In tests,
+    its disk operations go through the test's `StoreDisk` instead.
     """
 
     def __init__(self, segments: Segments, start: LogStart, explain: Explain) -> None:

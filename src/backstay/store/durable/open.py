@@ -96,8 +96,8 @@ class DurableStore:
         self.findings = findings
         """The problems that were detected or repaired when the data directory was opened."""
         self.has_foreign_entries = has_foreign_entries
-        """Whether the WAL contained entries that etcd itself had written since the last checkpoint when the data
-        directory was opened.
+        """Whether etcd, rather than backstay, wrote any of the WAL entries after the last checkpoint. This is
+        determined when the data directory is opened.
         """
         self.disk = disk
         self.locks = locks
@@ -220,10 +220,12 @@ def repair_directory(directory: Path, disk: StoreDisk) -> None:
 def _without_version_gaps(
     database: Database, path: Path, state: StoreState, locks: DirectoryLocks, disk: StoreDisk
 ) -> tuple[Database, list[Finding]]:
-    """Repair version gaps in `database`, switch `state` to the repaired file and return that file.
+    """Repair gaps in the key version numbers of `database`, and switch `state` to the repaired file. Return the
+    database to use and any findings.
 
-    If the gaps cannot be repaired, for example because the disk is full, a finding is also returned. The embedded
-    server can still run, because it does not derive versions by counting records.
+    If the repair is not possible, for example because the disk is full, the original database is returned with a
+    finding. The embedded server can still use it because, unlike etcd, it does not derive a key's version by counting
+    its records.
     """
     with _errors_name(path):
         gap = last_version_gap(database)
@@ -402,11 +404,11 @@ def _cut_torn_tail(wal_dir: Path, log: Log, disk: StoreDisk) -> None:
 
 
 def check_keys(directory: Path, state: StoreState, sealing: Sealing | None, given_up: tuple[str, ...]) -> None:
-    """Raise `StoreKeyMissing` if the database contains values whose encryption key is not configured. `sealing` holds
-    the configured keys.
+    """Check that the configured encryption keys (`sealing`) include every key that the database needs, and raise
+    `StoreKeyMissing` if they do not.
 
-    `given_up` lists the keys that the user has declared lost. These may be missing, and are then recorded as lost. The
-    list is ignored if `sealing` is None.
+    A key may be missing if the user has declared it lost by listing it in `given_up`. The key is then recorded as lost.
+    This exception does not apply if encryption is not configured at all.
     """
     note = state.sealing_note
     if note is None:

@@ -2,13 +2,14 @@
 unchanged.
 
 The database's encryption metadata (`SealingNote`) identifies the keys in use without containing them. It also records
-the encryption rule that all values conform to.
+the policy with which all values are encrypted. The policy is left empty during re-encryption, which marks the procedure
+as unfinished.
 
     step                                                     if the process is killed after this step
-    1  write metadata with both keys and no rule             the procedure restarts on the next startup
+    1  write metadata with both keys and no policy           the procedure restarts on the next startup
     2  start a new WAL segment that uses the new key         the procedure restarts; the metadata lists both keys
     3  rewrite the database and delete the old segments      the procedure restarts, with little left to do
-    4  write metadata with the new keys and their rule       done; the old keys can be removed from the key file
+    4  write metadata with the new keys and their policy     done; the old keys can be removed from the key file
 
 `seal_at_start` performs all steps before the server accepts clients. `server/runner/key_rotation.py` performs them
 while the server is running.
@@ -28,7 +29,9 @@ from backstay.store.state import EMPTY_STORE, StoreState
 _FOUNDING = 1
 """The index of the only WAL entry in a newly created data directory."""
 NOTHING = encode_request(Request(requests.Txn(), 1))
-"""A no-op WAL entry. It is written first in the new segment so that a checkpoint can delete all older segments."""
+"""A no-op WAL entry, written at the start of the new segment. Once a checkpoint includes this entry, all older segments
+can be deleted.
+"""
 
 
 def seal_at_start(store: DurableStore, sealing: Sealing) -> bool:

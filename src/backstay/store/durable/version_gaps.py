@@ -1,11 +1,11 @@
 """Repairs gaps in key version numbers that backstay 0.5.0 and earlier left in a data directory's database (see
 `formats.record_scan`).
 
-After a compaction, those backstay versions appended only the surviving records to the database file. The file still
-contained older records of the same keys, so the versions in between were missing.
+After a compaction, those releases appended only the surviving records to the database file, but left older records of
+the same keys in it. A key could then have records for version 1 and version 6, for example, but none in between.
 
-All such gaps lie below the compact revision, so removing the compacted records eliminates them. Clients could no longer
-read those records anyway. The WAL is not modified.
+All such gaps lie below the compact revision, so the repair removes the compacted records, which clients could no longer
+read anyway. The WAL is not modified.
 """
 
 from collections.abc import Iterable, Iterator
@@ -40,8 +40,9 @@ def last_version_gap(database: Database) -> int:
 
 
 def is_miscounted(database: Database, last_gap: int) -> bool:
-    """Check whether the last gap in key version numbers lies above the compact revision, which means that etcd itself
-    stored an incorrect version. Repairing such a gap would delete history.
+    """Check whether etcd has already stored a wrong version number for a key. This is the case if the last gap in the
+    version numbers is above the compact revision. Repairing such a gap would delete history that clients can still
+    read.
     """
     return last_gap > max(stored_compact_revision(database), 0)
 

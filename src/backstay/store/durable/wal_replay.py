@@ -64,10 +64,11 @@ def consistent_index(database: Database) -> int:
 def read_segments(directory: Path, from_index: int, *, newest: Callable[[Path], Buffer] = map_file) -> Log:
     """Read the WAL in `directory` and return the entries after `from_index`, along with any problems found.
 
-    Another process may truncate the last segment at any time, so the caller supplies the function that opens it
-    (`newest`). Use the function `map_written` for a WAL written by backstay's own server, and the function `copied` for
-    any other server's WAL. Raises `SourceChanged` if the native extension detects that an older segment was truncated
-    while it was being read.
+    The last segment needs special handling, because another process may truncate it at any time. `newest` is the
+    function that opens it: pass `map_written` for the embedded server's WAL, or `copied` for the WAL of any other
+    server.
+
+    Raises `SourceChanged` if the native extension detects that an older segment was truncated while it was being read.
     """
     names = sorted(path.name for path in directory.iterdir() if wal.parse_segment_name(path.name) is not None)
     segments: list[Segment] = []
@@ -122,8 +123,8 @@ def _next_data(descriptor: int, start: int, size: int) -> int:
 def map_written(path: Path) -> Buffer:
     """Memory-map a WAL segment, excluding the preallocated zeros at its end.
 
-    This does not cut off durable entries, because every group of entries ends with a Raft state record, in which any
-    trailing zeros are padding.
+    Removing the zeros cannot truncate a durable entry. Every group of entries is followed by a Raft state record, and
+    any zeros at the end of that record are only padding.
     """
     with path.open("rb") as file:
         end, zeros = os.fstat(file.fileno()).st_size, bytes(_BLOCK_BYTES)
@@ -157,8 +158,8 @@ def replay(state: StoreState, entries: Iterable[LogEntry], where: Path) -> None:
 
 
 def _put_plainly(state: StoreState, entry: LogEntry) -> bool:
-    """Apply a put that requires no checks, bypassing the slower `apply_entry`. Return False without applying the entry
-    if it is anything else.
+    """Apply a simple put directly, which is faster than `apply_entry`. Return False without changing anything if the
+    entry is not a simple put, or if authentication, an alarm or a lease could affect it.
     """
     plain = decode_plain_put(entry.data)
     if plain is None or state.access.enabled or state.alarms or state.leases.is_attached(plain[0]):

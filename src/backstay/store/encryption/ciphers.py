@@ -87,8 +87,8 @@ class PythonCipher:
         raise ValueError("the key does not open the value")
 
     def _body(self, sealed: bytes) -> bytes:
-        """Extract the info, nonce, ciphertext and tag from an encrypted value. Return empty bytes if the value's label
-        or framing does not match this cipher.
+        """Strip the framing from an encrypted value, leaving the KMS info (if any), nonce, ciphertext and tag. Return
+        empty bytes if the value's prefix or framing does not match this cipher.
         """
         if not sealed.startswith(self.label) or not sealed.endswith(self._tail):
             return b""

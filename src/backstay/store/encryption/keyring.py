@@ -17,8 +17,8 @@ from backstay.store.encryption.ciphers import ValueCipher
 from backstay.store.request_errors import Refused
 
 _PROBE_KEY, _PROBE = b"backstay_sealing", b"backstay"
-"""A known plaintext used to validate encryption keys. The database stores `_PROBE` encrypted with each of its keys, and
-a key file must be able to decrypt all of these test values.
+"""A known etcd key and value for testing encryption keys. The database stores this value encrypted once with each
+encryption key in use. A key file is accepted if it can decrypt all of these ciphertexts.
 """
 _RULE_SIZE = 8
 
@@ -29,16 +29,18 @@ Choose = Callable[[bytes], ValueCipher | None]
 class Sealing:
     """The embedded server's encryption keyring.
 
-    All `ciphers` can decrypt values, but only the `writers` encrypt new values. `choose` selects a writer for each etcd
-    key, and `rule` describes the selection policy. If `rule` changes, the stored values are re-encrypted.
-
-    * `seals_all`: if true, the first writer encrypts every value.
-    * `wraps`: if true, a value that a client has already encrypted with its own key is encrypted again. Otherwise it is
-      stored unchanged.
-    * `is_outdated`: returns true for values that were encrypted with an older KMS plugin key.
-    * `ask_plugins`: raises `KmsPluginFailed` if a KMS plugin does not respond. None if no plugin is needed.
-    * `reader` and `source`: the function (MODULE:NAME) and the text from which this keyring was created. The process
-      that rewrites the database uses them to recreate the keyring.
+    * `ciphers`: all ciphers that can decrypt values.
+    * `writers`: the ciphers that encrypt new values.
+    * `choose`: a function that selects the cipher for the value of an etcd key.
+    * `rule`: a description of the encryption policy. If it changes, the stored values are re-encrypted.
+    * `seals_all`: whether every value is encrypted with the first cipher in `writers`.
+    * `wraps`: whether to encrypt values that a client has already encrypted with its own key. If false, they are stored
+      unchanged.
+    * `is_outdated`: a function that checks whether a value was encrypted with an older KMS plugin key.
+    * `ask_plugins`: a health check that raises `KmsPluginFailed` if a KMS plugin does not respond. None if no plugin is
+      needed.
+    * `source` and `reader`: the configuration text, and the function (MODULE:NAME) that parses it. The process that
+      rewrites the database uses them to recreate the keyring.
     """
 
     def __init__(
@@ -143,8 +145,8 @@ class Sealing:
             return value
 
     def give_up(self, probes: Iterable[bytes]) -> None:
-        """Declare the encryption keys that produced the given test values as lost. Values encrypted with these keys can
-        no longer be read.
+        """Mark encryption keys as lost, so that values encrypted with them are treated as unreadable. The keys are
+        identified by `probes`, their test ciphertexts from the database's encryption metadata.
         """
         self._lost_probes = tuple(probes)
         self._lost = tuple(map(label_of, self._lost_probes))
@@ -158,9 +160,9 @@ class Sealing:
         return SealingNote(probes, self.rule) if probes else None
 
     def unopened(self, note: SealingNote) -> list[bytes]:
-        """Check the configured keys against a database's encryption metadata (`note`), which contains one test
-        ciphertext per key. Return the ciphertexts that cannot be decrypted because their key is missing or has a
-        different secret.
+        """Find the encryption keys that a database needs but that this keyring does not have. The database's encryption
+        metadata (`note`) contains one test ciphertext per key. Return the ciphertexts that cannot be decrypted, because
+        the key is missing or has a different secret.
         """
         return [probe for probe in note.probes if not self._opens(probe)]
 

@@ -77,8 +77,8 @@ class Engine:
         self.size = 0
         self.hub = WatchHub(state)
         self.before_compaction: Callable[[int], None] = lambda _: None
-        """A callback that is called with the revision of each compaction before the compaction is applied. The server
-        uses it to read any pending range results and watch events below that revision first.
+        """A callback that receives the target revision just before a compaction is applied. It lets the server finish
+        reading any range results and watch events that the compaction would remove.
         """
         self.tokens = tokens or NoTokens()
         self.passwords = passwords
@@ -107,11 +107,11 @@ class Engine:
     def execute(
         self, body: Message, identity: Login = NOBODY, encoded: bytes | None = None, budget: ReadBudget | None = None
     ) -> RequestResult:
-        """Execute a request, or raise `Refused` if it is rejected. If the rejection activates an alarm, the alarm's WAL
-        entry is available from `take_raised`.
+        """Execute a request, or raise `Refused` if it is rejected. A rejected request can activate an alarm, in which
+        case the caller must fetch the alarm's WAL entry with `take_raised`.
 
-        For a transaction, the caller can pass its protobuf encoding as `encoded` to avoid re-encoding it. If `budget`
-        is given, some rows of the response may be read lazily.
+        `encoded` is a transaction's protobuf encoding, if the caller already has it. `budget` limits the number of keys
+        that are read immediately; larger ranges may be read later.
         """
         if self.options.read_only:
             refuse_writes(body)
@@ -239,10 +239,10 @@ class Engine:
         return outcome.answer.succeeded, outcome.revision, item, outcome.entry
 
     def take_raised(self) -> list[bytes]:
-        """Return and clear the WAL entries that the engine has generated itself.
+        """Return and clear the WAL entries that the engine has generated as a side effect of requests.
 
-        These entries record alarms activated by rejected requests and updates to renewed leases. The caller must append
-        them to the WAL like any other entry.
+        Such an entry is generated when a rejected request activates an alarm, or when a renewal resets a lease's stored
+        TTL. The caller must append these entries to the WAL like any others.
         """
         raised, self._raised = self._raised, []
         return raised
@@ -251,7 +251,7 @@ class Engine:
 
     def keep_alive(self, lease: LeaseId, identity: Login = NOBODY, delay: float = 0.0) -> int:
         """Renew a lease and return its TTL, or 0 if the lease has expired or does not exist. Raises `Refused` if the
-        caller is not authorised. Call `take_raised` afterwards.
+        caller is not authorised. A renewal can produce a WAL entry, so call `take_raised` afterwards.
 
         `delay` is the number of seconds that the request may have been queued. The renewal succeeds if the lease was
         still valid that long ago.
@@ -354,8 +354,8 @@ class Engine:
         return self.plan_hash_kv(at, identity)()
 
     def plan_hash_kv(self, at: int, identity: Login = NOBODY) -> Callable[[], HashKV]:
-        """Capture the current data and return a function that computes its HashKV and can be called from any thread.
-        Permissions and the revision are checked immediately and may raise `Refused`.
+        """Capture the current data, and return a function that computes its HashKV on any thread. Raises `Refused`
+        immediately if the caller is not authorised or the revision is unavailable.
         """
         require_administrator(self.state, identity)
         compacted = self.state.compact_revision
@@ -454,8 +454,8 @@ class Engine:
 
 
 def completed(body: Message, state: StoreState, random: Random, passwords: PasswordHashes | None) -> Message:
-    """Return `body` with a generated lease ID if none was given. If the request needs a password hash, `passwords` is
-    used to replace the plaintext password with its hash.
+    """Return the request with the fields that the server has to generate. A lease grant without an ID gets a random ID,
+    and a plaintext password is replaced with its hash if `passwords` is given.
     """
     if isinstance(body, requests.LeaseGrant) and not body.id:
         lease = 0

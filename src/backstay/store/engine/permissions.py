@@ -1,7 +1,7 @@
-"""Checks permissions for calls that do not produce a WAL entry, and for requests that etcd does not check at apply
-time.
+"""Checks the permissions that are not checked when a WAL entry is applied. This covers calls that do not produce a WAL
+entry, and requests that etcd checks only before applying them.
 
-The rules match the latest etcd releases. All other requests are checked by `apply.permissions` when they are applied.
+The rules match the latest etcd releases. `apply.permissions` checks all other requests.
 """
 
 from backstay.formats import requests

@@ -104,9 +104,10 @@ def _written(operations: tuple[Operation, ...]) -> tuple[set[bytes], RangeSet]:
     """Return the keys that a transaction branch puts and the ranges that it deletes. Raises `Refused` if a key would be
     written twice.
 
-    etcd misses some duplicates and clients may rely on that, so this check deliberately misses the same cases. Puts in
-    a nested transaction are not compared with deletes in later nested transactions, and puts are not compared with
-    deletes that have no upper bound.
+    Clients may rely on etcd overlooking some duplicates, so this check deliberately overlooks the same ones:
+
+    * a key that one nested transaction puts and a later nested transaction deletes
+    * a put that overlaps a delete with no upper bound
     """
     deleted = [RangeSet(key_range(*_deleted(request)) for request in operations if _deleted(request)[0])]
     puts: set[bytes] = set()

@@ -74,8 +74,8 @@ class WatchBatch(NamedTuple):
     events: tuple[WatchEvent, ...] = ()
     compact_revision: Revision | None = None
     unread: UnreadEvents | None = None
-    """Events that are built later, in steps. They are used instead of `events` when building all events at once would
-    block the server.
+    """A batch of events to be read later, in small steps. This is set instead of `events` if reading them all at once
+    would block the server.
     """
 
     @property

@@ -54,8 +54,8 @@ class WatchHub:
         self._future: dict[Watcher, None] = {}
         """Watchers whose start revision has not been reached yet."""
         self._resting: dict[Watcher, object] = {}
-        """The watchers that have caught up and that asked for values as stored, without decryption. Each maps to the
-        encryption keys in use when it caught up, so that a key change can be detected.
+        """The up-to-date watchers that receive values without decryption. Each is mapped to the keyring that was in use
+        when it caught up, so that a key rotation can be detected.
         """
         self._count = 0
         """The sequence number of the latest event, used to find watchers that have not received an event since the last
@@ -152,8 +152,8 @@ class WatchHub:
     def publish_put(self, item: KeyValue, before: KeyValue | None) -> None:
         """Notify watchers of a revision that consists of a single put. `before` is the key's previous record.
 
-        The watch events are not built yet. The server collects them while it waits for the WAL fsync, and they are then
-        built together with the events of later puts.
+        The put is only queued here. The events for all queued puts are built together when the server collects them,
+        which it does while waiting for the WAL fsync.
         """
         if self._future:
             self._prepare_puts()
@@ -162,8 +162,10 @@ class WatchHub:
             self._puts.append((item, before))
 
     def _prepare_puts(self) -> None:
-        """Turn the pending puts into batches of watch events. Call this before adding a watcher to the index, and
-        before building a batch for any later change.
+        """Convert the queued puts to batches of watch events.
+
+        Call this before adding a watcher to the index, so that it does not receive earlier puts. Also call it before
+        building the events for a later change, so that events stay in order.
         """
         if not self._puts:
             return
@@ -249,8 +251,8 @@ class WatchHub:
                 self._index.add(watcher)
 
     def forget_backlogs(self) -> None:
-        """Clear the backlog of each lagging watcher so that it rereads its history after a compaction has removed
-        records from memory.
+        """Discard the records that have been read ahead for lagging watchers, so that they are read again. This is
+        needed after a compaction has removed records from memory.
         """
         for watcher in self._behind:
             watcher.backlog.clear()
@@ -272,11 +274,11 @@ class WatchHub:
         return ready
 
     def wake_resting(self) -> None:
-        """Prepare new events for the up-to-date watchers that receive values as stored, without decryption. If the
-        encryption keys have changed, every stored value has changed too, so these watchers are ended instead.
+        """Prepare new events for the up-to-date watchers that receive values without decryption. If the encryption keys
+        have changed, end these watchers instead, because every stored value has changed too.
 
-        Call this before a compaction, which could otherwise remove events that an up-to-date watcher has not received
-        yet.
+        These watchers read their events from the history. Call this before a compaction, which could otherwise remove
+        events that they have not received yet.
         """
         for watcher in [watcher for watcher in self._resting if watcher.next_revision <= self._state.revision]:
             if self._resting.pop(watcher) is not self._state.sealing:

@@ -22,8 +22,8 @@ class Watcher:
     client cancels the watcher.
     """
     last_event: int = 0
-    """The sequence number of the last event recorded for this watcher. Single puts are recorded once for all watchers
-    of a key range instead, so `RangeWatchers.last_event` may be more recent.
+    """The sequence number of the last event for this watcher. Revisions with a single put do not update this field.
+    They update `RangeWatchers.last_event`, which all watchers of a key range share.
     """
     last_round: int = 0
     """The event sequence number at the last round of progress notifications."""
@@ -55,8 +55,8 @@ class WatchStream:
     stream's watchers.
     """
     is_busy: bool = False
-    """Whether the server is currently reading a large, lazily loaded batch of events (`UnreadEvents`) for this stream.
-    During that time, the watch hub reads further history only when necessary.
+    """Whether the server is still reading a large batch of events (`UnreadEvents`) for this stream. Until it has
+    finished, further past events are read only when necessary.
     """
     next_notes: float = 0.0
     """The time at which the next progress notifications are due, on the engine's monotonic clock."""

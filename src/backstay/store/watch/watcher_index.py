@@ -1,9 +1,8 @@
-"""Finds the watchers of a key without checking every watcher.
+"""Finds the watchers of a key without checking every watcher. The lookup depends on the type of watch:
 
-watch type       lookup
-single key       one dictionary lookup by key
-prefix           one lookup per distinct prefix length, of which there are usually a few dozen
-other range      a linear scan, because these watches are rare
+* Watches on a single key need one dictionary lookup.
+* Prefix watches need one lookup per distinct prefix length, of which there are usually a few dozen.
+* Watches on other ranges are rare, so they are scanned linearly.
 """
 
 from collections.abc import Iterator

@@ -207,8 +207,8 @@ def down(call: Call, *, directory: Path | None, name: str | None, purge: bool) -
 
 
 def _ended_text(report: DownReport, ended: str, removed: str) -> str:
-    """Describe which members are stopped and which files are removed or kept. The caller supplies the verbs in `ended`
-    and `removed`, so that the text can describe either a plan or a result.
+    """Describe which members are stopped and which files are removed or kept. The arguments `ended` and `removed` are
+    the verbs to print, so that the same code can describe a plan ("would stop") or a result ("stopped").
     """
     lines = [
         f"{ended} {member.name}, process {member.pid}{' (killed because it did not exit)' if member.was_killed else ''}"

@@ -94,9 +94,10 @@ def _checked(path: Path, call: Call) -> Reading:
 
 
 def _wrong_references(path: Path, configuration: Configuration, call: Call) -> Iterator[Mistake]:
-    """Yield an error for each file reference in `alert` that cannot be resolved. A file that the current user may not
-    read, or that exists only in the pods, is reported as unchecked instead. Also warn if other users can read a secret
-    in the configuration file.
+    """Check the files that the `alert` setting refers to, and yield an error for each unusable one.
+
+    A file is reported as unchecked instead if the current user is not allowed to read it or it exists only in the pods.
+    A warning is also printed if the configuration file contains a secret that other users can read.
     """
     if any(map(is_secret, configuration.receivers)) and path.stat().st_mode & (stat.S_IRGRP | stat.S_IROTH):
         deploy = suggest(OWN, "sudo backstay deploy systemd --start")

@@ -148,8 +148,8 @@ def _rules(copy: Copy, promise: Promise) -> str:
 
 
 def _starts(promise: Promise) -> str:
-    """Describe when backups start. The interval is shorter than the tier's `every` if a backup could otherwise finish
-    too late to meet the RPO.
+    """Describe when backups start. Backups may start more often than the configured `every` interval, so that each one
+    finishes in time to meet the RPO.
     """
     if promise.tier.schedule is not None:
         return str(promise.tier.schedule)

@@ -220,8 +220,8 @@ def command(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Setup:
-    """The configuration, keys and credentials that `config init` will create. `text` is the contents of `file`, and
-    `lacking` describes what the backups will omit.
+    """The configuration, keys and credentials that `config init` will create. `text` is the contents of the
+    configuration file, and `lacking` contains findings about anything that the backups will not include.
     """
 
     file: Path
@@ -337,8 +337,8 @@ def _create(call: Call, setup: _Setup, recipients: Sequence[tuple[str, str]], *,
     allow deletion.
     """
     repositories = setup.settings.repositories
-    # Create only the system configuration directory. Any other missing directory may indicate a typo or an unmounted
-    # disk.
+    # Create the parent directory only for the system-wide configuration file. For any other path, a missing directory
+    # may indicate a typo or an unmounted disk.
     if setup.file == machine.system_configuration():
         with translated(setup.file):
             setup.file.parent.mkdir(exist_ok=True)

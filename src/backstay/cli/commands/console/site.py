@@ -73,8 +73,8 @@ def write_status(
 
 
 def _configured(access: Access, cluster: str, options: Options) -> Sequence[Dataset]:
-    """Return a dataset for each cluster in backstay.toml, or in a directory of configuration files. Each dataset
-    initially uses the cluster's first repository, and clusters that have only plain backups are skipped.
+    """Return a console entry (`Dataset`) for each cluster in backstay.toml, or in a directory of configuration files.
+    Each entry initially shows the cluster's first repository. Clusters that have only plain backups are skipped.
     """
     files = chosen_files(access.config)
     found: dict[str, Dataset] = {}

@@ -23,10 +23,11 @@ _MOST_IDS = 5
 
 @dataclass(frozen=True, slots=True)
 class DeletionReport:
-    """Formats the plans for deleting `backups`, with one plan per destination. `repository` is the repository that the
+    """Formats the plans for deleting backups, with one plan per destination. `repository` is the repository that the
     user specified, if any.
 
-    The `marked` argument of its methods maps each changed destination to the end of its grace period.
+    Some methods take a `marked` argument. For each destination in which backups were marked for deletion, it contains
+    the time at which the grace period ends.
     """
 
     copies: AllCopies
@@ -100,8 +101,8 @@ class DeletionReport:
             yield f"To remove the files in {name}, run `{sweep}` on this host after {after}."
 
     def _remainders_text(self) -> str:
-        """Describe where the deleted data remains stored. Destinations with the same remaining data are combined into
-        one sentence.
+        """Describe where the data of the deleted backups may still be stored. If the same statement applies to several
+        destinations, it is printed only once.
         """
         places: dict[str, list[str]] = {}
         for holder in Holder:

@@ -85,7 +85,8 @@ def _setup(target: Target, metrics_dir: str | None, environment: Mapping[str, st
     )
     if not installed_options(target.cluster, host_root(environment) / UNITS).config:
         return setup
-    # This host takes backups itself, so the credentials saved here are up to date. Use them on the other hosts too.
+    # This host also runs scheduled backups, so its saved credentials are up to date and can be deployed to the other
+    # hosts.
     own = {name: text for name, text in saved.items() if OWN_VARIABLE in name}
     return replace(setup, variables={**own, **environment})
 

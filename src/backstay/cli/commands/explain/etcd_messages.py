@@ -246,8 +246,8 @@ MESSAGES: tuple[Message, ...] = (
 )
 
 _LEAST_CELLS, _LONG_CELLS = 7, 12
-"""The minimum number of characters that a truncated message must share with a known message to match it. The minimum is
-7 if the shared text contains a space, and 12 otherwise.
+"""The minimum overlap, in characters, for a truncated message to match a known message: 7 if the overlapping text
+contains a space, and 12 otherwise.
 """
 
 

@@ -1,5 +1,5 @@
-"""Passes the context of a `kube lost` or `kube restore` invocation to the `undelete` package, which does not access the
-terminal.
+"""Connects `kube lost` and `kube restore` to the `undelete` package. That package does not access the terminal, so this
+module supplies it with the command's options, message output and prompts.
 """
 
 import sys

@@ -152,8 +152,8 @@ def diff(
 
 
 def _lacks_source(words: tuple[str, ...], kube: KubeSettings) -> bool:
-    """Check whether the sources are taken from backstay.toml. This is the case if it defines a repository and the
-    arguments specify only types and objects.
+    """Check whether the user omitted the sources, so that they must be taken from backstay.toml. This is the case if
+    the arguments are only resource types and object names, and backstay.toml defines a repository.
     """
     access = kube.sources.access
     names = [named.entry.name for named in configured_repositories(access.config, access.environment)]

@@ -174,8 +174,8 @@ def command(
 
 
 def _report_omitted(export: Export, reporting: Reporting, *, names_all: bool) -> None:
-    """Report the objects that were not exported. Unless `names_all` is set, most objects that Kubernetes recreates
-    automatically are counted rather than listed by name.
+    """Report the objects that were not exported. For objects that Kubernetes recreates automatically, usually only a
+    count is printed. Set `names_all` to list their names too.
     """
     for why, number in export.left.most_common():
         names = export.names[why] if names_all or not why.comes_back or why in (Left.OVER, Left.DATA) else []

@@ -62,7 +62,7 @@ class Listing:
         return (json.loads(text) for (text,) in in_order(pieces, self.spill, self.held_bytes))
 
     def texts(self, texts: Iterable[tuple[JsonObject | None, str]]) -> Iterable[str]:
-        """Return the texts in the sort order of their objects. The object is None if it could not be decoded."""
+        """Sort (object, rendered text) pairs by object and return the texts. The object is None if it could not be decoded."""
         if self.order is None:
             return (text for _, text in texts)
         pieces = ((self._sort_key_of(item), [text]) for item, text in texts)

@@ -2,9 +2,9 @@
 
 The command has three stages:
 
-* `ask` (in `resource_arguments`) resolves the arguments to objects.
-* `_Reading` reads the objects and applies the selectors in `choice`.
-* `output` prints the objects as they are read.
+* Determine which objects the arguments refer to (`resource_arguments.ask`).
+* Read the objects and apply the selectors (`_Reading`).
+* Print the objects as they are read (`output`).
 """
 
 import itertools

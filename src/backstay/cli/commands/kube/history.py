@@ -110,7 +110,7 @@ class _Read(NamedTuple):
 
 def _way_back(call: Call, read: _Read) -> str:
     """Return a hint that shows how to restore a deleted object or revert the last change to its content. Return an
-    empty string if there is no version to restore or if `read.states` does not contain that version.
+    empty string if there is no version to restore, or if no source is known from which that version can be read.
     """
     if (found := version_to_restore(read.versions)) is None or found.revision not in read.states:
         return ""

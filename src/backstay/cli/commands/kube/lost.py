@@ -212,10 +212,10 @@ def lost(
 
 
 def _present_source(call: Call, kube: KubeSettings, first: str) -> str:
-    """Return the source to use as the current state of the cluster. This is normally the running etcd (`live`).
+    """Return the source that represents the current state of the cluster, which is normally the running etcd (`live`).
 
-    If this host cannot read etcd and the other source (`first`) is a repository, fall back to that repository's most
-    recent data. There is no fallback if the user specified --to or --endpoints.
+    If this host cannot read etcd and the comparison is against a repository (`first`), use that repository's most
+    recent data instead. This fallback is disabled if the user specified --to or --endpoints.
     """
     found = find_repository(first, kube.sources.access)
     context = click.get_current_context()

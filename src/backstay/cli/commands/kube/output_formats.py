@@ -1,4 +1,4 @@
-"""The output formats of `kube get`: tables, YAML, JSON, names, JSONPath templates and custom columns.
+"""The output formats of `kube get`: tables, YAML, JSON, names, JSONPath templates and custom columns. For example:
 
 -o wide | yaml | json | name | writers
 -o jsonpath='{.items[*].metadata.name}' | jsonpath-as-json=...

@@ -501,8 +501,12 @@ def _removal_text(obstacle: Obstacle) -> str:
 
 
 def _other_volumes(plan: Plan) -> Iterator[str]:
-    """Yield the lines that describe side effects on volumes. They cover retained volumes, the volumes of replaced PVCs,
-    deleted ephemeral PVCs, and PVCs that do not contain their original data.
+    """Yield lines that describe how the restore affects volumes and PVCs:
+
+    * Volumes whose reclaim policy is set to Retain.
+    * Volumes whose PVC is replaced.
+    * Ephemeral PVCs that are deleted with their pod.
+    * PVCs that do not contain their original data.
     """
     if plan.retained:
         yield f"  {_named(plan.retained)}: reclaim policy set to Retain so that the data survives deletion of the PVC"
@@ -576,14 +580,16 @@ def _omissions(plan: Plan) -> Iterator[str]:
 
 
 def _is_routine(step: Step) -> bool:
-    """Check whether the object is skipped because it belongs to a pod and is not a storage object, so that no data is
-    lost with it.
+    """Check whether an object is skipped only because it belongs to a pod. Storage objects do not count, because
+    skipping them may lose data.
     """
     return step.left is Left.OF_POD and step.identity.kind not in STORAGE
 
 
 def _by_reason(steps: Sequence[Step], reason: Callable[[Step], str]) -> Iterator[str]:
-    """Group the steps by reason, and yield each group's object names, its reason and the remedy for its first object."""
+    """Group the objects in `steps` by reason and yield the lines for each group: the object names with their reason,
+    followed by the suggested fix for the first object.
+    """
     groups: dict[str, list[Step]] = {}
     for step in steps:
         groups.setdefault(reason(step), []).append(step)
@@ -615,7 +621,9 @@ def _volumes(steps: Iterable[Step]) -> Iterator[str]:
 
 
 def _reservations(plan: Plan) -> Iterator[str]:
-    """Yield a line for each volume that is restored from another cluster without the PVC that it is reserved for."""
+    """Yield a line for each volume restored from another cluster that stays reserved for a PVC which is not part of the
+    restore.
+    """
     bound = {step.volume for step in plan.steps}
     for step in plan.of(Action.CREATE) if plan.takes_over_disks else ():
         claim = claim_named_by(step.body)

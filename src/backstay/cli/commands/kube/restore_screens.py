@@ -43,8 +43,8 @@ _THREE_CHOICES = _ALL_OR_NOTHING | dict.fromkeys(("m", "missing"), Answer.SELECT
 def ask_person(shown: Plan, named: Plan, place: str | None) -> Answer:
     """Ask the user whether to apply the full restore plan (`shown`).
 
-    `named` is the plan for only the objects that the user selected. It is offered as an alternative if it is a separate
-    plan and would change the cluster. `place` is the selected namespace.
+    The user may also be offered a smaller plan (`named`) that restores only the objects that they selected. It is
+    offered if it is separate from the full plan and would change the cluster. `place` is the selected namespace.
     """
     if shown is named or not named.changes_cluster:
         return _ask(f"{question(shown)} [y/N]:", _TWO_CHOICES, "Enter y or n.")
@@ -125,10 +125,10 @@ class Screens:
         return job.choose(named, takes_all=answer is Answer.ALL)
 
     def show_ending(self, plan: Plan, remarks: Sequence[errors.BackstayError]) -> None:
-        """Print any remaining problems, followed by the closing summary if the user chose the plan interactively.
+        """Print any problems that remain after the restore.
 
-        If the output is machine-readable and the user did not choose the plan interactively, raise the first problem as
-        an error instead.
+        If the user chose the plan interactively, a closing summary follows. Otherwise, if the output is
+        machine-readable, the first problem is raised as an error instead of being printed.
         """
         reporting = self._call.reporting
         is_program = self._call.output is not Format.TABLE or reporting.log_format is LogFormat.JSON

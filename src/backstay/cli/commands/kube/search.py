@@ -214,8 +214,11 @@ def _objects(
     history: bool,
     reads_secrets: bool,
 ) -> Iterator[KubernetesObject]:
-    """Yield the objects to search, skipping those whose raw value cannot contain the search text `wanted`. When
-    searching past versions (`history`), also skip those for which `is_unread` returns False.
+    """Yield the objects to search. An object is skipped without being decoded if its stored value cannot contain the
+    search text.
+
+    When searching past versions, the `is_unread` callback is an additional filter: only the versions for which it
+    returns True are yielded.
     """
     is_default = bool(wanted) and may_be_default(wanted, objects)
     sieve = sieve_for(wanted, objects.release, shows_secrets=reads_secrets, is_default=is_default)
@@ -234,9 +237,11 @@ def _objects(
 def _hits(
     every: Iterator[KubernetesObject], searches: list[Search], *, show_secrets: bool, reads_secrets: bool, managed: bool
 ) -> Iterator[Hit]:
-    """For each object that satisfies all `searches`, yield the matches of the last search, which is the most specific.
+    """Yield the matches in the objects that satisfy all `searches`. Only the matches of the last search are reported,
+    because it is the most specific.
 
-    With `reads_secrets`, the last search also examines redacted values, but reports only the matching paths.
+    If `reads_secrets` is set, the last search also examines redacted values. Such a match is reported with its path but
+    without its value.
     """
 
     def searched(json: JsonObject) -> JsonObject:

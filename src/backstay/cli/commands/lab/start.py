@@ -124,8 +124,8 @@ def reset(call: Call, *, name: str | None, etcd: Path | None, length: str) -> No
         raise errors.LabAbsent("there is no lab to reset")
     call.confirm("This recreates the broken cluster and resets the clock to 0:00. Continue?")
     if current is not None and find_supervisor(current.place) is not None:
-        # The user's open shell is in the isolated environment of the running lab. Enter that environment first, so that
-        # the lab is recreated in the same one.
+        # Enter the running lab's isolated environment before recreating the lab. The user's shell is still open in that
+        # environment, so the new lab must use the same one.
         current = practice.inside()
     before = current.settings if current is not None and current.lab.name == chosen else None
     engine = _engine(etcd)
@@ -197,8 +197,8 @@ def _opening(current: Current, supervisor: Supervisor, took: float) -> str:
 
 
 def _console_socket(call: Call) -> int:
-    """Open a console socket outside the lab and return its file descriptor, which stays open until the command exits.
-    This must be called before entering the lab.
+    """Open the socket for the web console and return its file descriptor, which stays open until the command exits.
+    Call this before entering the lab's isolated environment, so that the socket is outside it.
     """
     return click.get_current_context().with_resource(console_socket.open_socket(call.environment)).fileno()
 

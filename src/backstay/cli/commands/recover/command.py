@@ -275,8 +275,8 @@ def _recover_this_host(call: Call, host: LocalHost, request: RecoverRequest) -> 
         ending.callback(progress.finish)
         if not call.dry_run:
             ending.enter_context(full_speed())
-            # With --yes, the recovery is already confirmed, so the reserved disk space may be used from the start. It
-            # may be needed this early because restore sources are downloaded before the plan is shown.
+            # With --yes, the recovery is already confirmed, so allow the reserved disk space to be used immediately.
+            # Restore sources are downloaded before the plan is shown and may need that space.
             if call.yes:
                 ending.enter_context(using_reserve())
         ending.enter_context(selecting(selector))
@@ -301,8 +301,10 @@ def _recover_this_host(call: Call, host: LocalHost, request: RecoverRequest) -> 
 
 
 def _replace_data(conversation: Conversation, mode: NewData, source: SourceRequest, found: EtcdHost) -> int:
-    """Join an existing cluster or create a new one. If the Kubernetes distribution has its own procedure, print its
-    steps instead, unless backstay can perform them (see `carries_out`).
+    """Join an existing cluster or create a new one.
+
+    If the Kubernetes distribution has its own recovery procedure, normally only print the steps for the user to follow.
+    `carries_out` decides when backstay performs them itself.
     """
     call, here, join = conversation.call, conversation.here, mode.join
     if join and source.text and not is_new(found):

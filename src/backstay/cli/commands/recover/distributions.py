@@ -29,11 +29,12 @@ SEVERAL = "this k0s cluster has multiple controllers and cannot be recovered fro
 
 
 def carries_out(call: Call, here: RecoveryHost, distribution: Distribution, *, applies: bool, is_join: bool) -> bool:
-    """Check whether backstay should stop and start the Kubernetes distribution itself. Raise `LayoutUnsupported` if
-    --apply was specified but is not supported here.
+    """Check whether backstay should stop and start the Kubernetes distribution itself instead of printing the steps.
 
-    This is possible only for a single-controller k0s cluster. It also requires --apply or an interactive session,
-    because scripts written for earlier releases expect the steps to be printed.
+    backstay can do so only for a single-controller k0s cluster. Even then, it requires --apply or an interactive
+    session, because scripts written for earlier releases expect the steps to be printed.
+
+    Raise `LayoutUnsupported` if --apply was specified for a cluster that does not support it.
     """
     why = (
         why_k0s_needs_steps(here.discover())

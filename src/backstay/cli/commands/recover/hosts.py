@@ -208,8 +208,8 @@ def _roll_back(call: Call, driver: Driver, progress: Progress, options: RecoverR
 
 
 def _confirm(call: Call, plan: ClusterPlan, cluster_name: str) -> None:
-    """Ask the user to confirm the plan. If the plan discards data that is in use or contains newer writes, the user
-    must provide the name of one of the members.
+    """Ask the user to confirm the plan. If the plan discards data that is in use or contains newer writes, a simple yes
+    is not enough: the user must provide the name of a cluster member.
     """
     guarded, names = plan.replaces_serving, [host.member for host in plan.hosts if host.member]
     if not guarded or cluster_name in names:

@@ -72,8 +72,8 @@ class Conversation:
 
     @property
     def _has_asked(self) -> bool:
-        """Whether the user may have been prompted. The host can change while a prompt is waiting, so it must then be
-        inspected again.
+        """Whether the command may have waited at a prompt. If so, the host must be inspected again, because its state
+        can have changed during the wait.
         """
         return not self.call.yes or (not self.cluster_name and sys.stdin.isatty())
 
@@ -167,8 +167,8 @@ class Conversation:
         return True
 
     def stand_by(self, leaving: str = "", founder: str = "", answers: Answers = NO_ANSWERS) -> None:
-        """Stop the control plane on this host until the member `founder` has recovered the cluster. If `leaving` is
-        set, remove that member instead.
+        """Stop the control plane on this host and leave it on standby until the member `founder` has recovered the
+        cluster. If `leaving` specifies a member, remove that member from the cluster instead.
         """
         plan, facts = plan_stop(self.here, leaving, founder, answers)
         if isinstance(plan, LeavePlan):
@@ -195,8 +195,8 @@ class Conversation:
     ) -> str:
         """Ask the user to confirm the operation, and return the member name that they provided.
 
-        If `name` is set, the user must type it or pass it with --cluster-name. Typing it correctly counts as
-        confirmation. In all other cases, a yes/no prompt follows.
+        If `name` is set, the user must type that member name or pass it with --cluster-name. A yes/no confirmation is
+        also required, unless the user typed the name correctly at the prompt.
         """
         is_asked = bool(name) and not self.cluster_name and sys.stdin.isatty()
         typed = ask_for_name(self.call, verb, name) if is_asked else self.cluster_name
@@ -225,8 +225,8 @@ def ask_for_name(call: Call, verb: str, name: str) -> str:
 
 
 def lockout_status(report: object) -> int:
-    """Return the exit status for a recovery that ended with a healthy cluster. The status is a warning if the backed-up
-    keys or other parts of the backed-up control plane were not restored.
+    """Return the exit status for a recovery that ended with a healthy cluster. The status still indicates a warning if
+    part of the backed-up control plane, such as its CAs and keys, was not restored.
     """
     is_locked_out = isinstance(report, RecoverReport) and report.pki is PkiAction.KEEP
     has_omissions = isinstance(report, RecoverReport | PkiReport) and bool(report.omissions)
@@ -248,8 +248,10 @@ def confirm_and_restore_pki(
 
 
 def show_plan(call: Call, progress: Progress, plan: Any, text: Callable[[], str], *, has_heading: bool = False) -> bool:
-    """Print the plan, unless the user specified both --yes and --quiet without --dry-run. Return whether to apply the
-    plan, which is False for a dry run. Set `has_heading` if `text` includes its own heading.
+    """Print the plan and return whether to apply it, which is False for a dry run.
+
+    With both --yes and --quiet, the plan is printed only in a dry run. Set `has_heading` if `text` includes its own
+    heading.
     """
     progress.finish()
     if call.dry_run:
@@ -270,10 +272,10 @@ def show_report(call: Call, report: object, text: Callable[[], str], problem: st
 
 
 def confirm_unreadable(call: Call, unreadable: Sequence[str], *, skip: bool) -> None:
-    """Ask whether to continue despite the `unreadable` values, and raise `StartPrevented` unless the user agrees
-    interactively. Do nothing if there are no such values or `skip` is set.
+    """Ask whether to continue although some Kubernetes objects are unreadable. Raise `StartPrevented` unless the user
+    agrees interactively. Do nothing if `unreadable` is empty or `skip` is set.
 
-    --yes is not sufficient, because continuing could take down a running cluster.
+    --yes does not count as agreement, because continuing could take down a running cluster.
     """
     if not unreadable or skip:
         return
@@ -302,8 +304,8 @@ def ask_for_source(call: Call, progress: Progress, sources: Sequence[str]) -> in
 
 
 def ask_for_pki(call: Call, progress: Progress, doubt: str) -> PkiWish:
-    """Ask the user whether to restore the saved keys or keep the current ones. Return `PkiWish.NONE` in a dry run or if
-    the user cannot be prompted; --yes does not make this choice.
+    """Ask the user whether to restore the CAs and keys from the backup or keep the current ones. Return `PkiWish.NONE`
+    (no decision) in a dry run, with --yes, or if stdin is not a terminal.
     """
     if not has_person(call) or call.dry_run:
         return PkiWish.NONE

@@ -120,7 +120,9 @@ def restores_row(row: SourceRow, missing: int | None, *, own: str = "", host: st
 
 
 def _keys_text(keys: int, row: SourceRow | None) -> str:
-    """Format a source's key count so that it cannot be mistaken for the number of keys in its WAL."""
+    """Format a restore source's key count. If the source includes a WAL, add "in total" so that the count is not
+    mistaken for the number of keys in the WAL alone.
+    """
     return counted(keys, "key") + (" in total" if row is not None and row.added_log else "")
 
 
@@ -380,7 +382,9 @@ def join_details(report: JoinReport) -> list[str]:
 
 
 def stand_by_text(report: StandByReport, *, in_full: bool) -> str:
-    """Format the report of `recover --stand-by`, including the --seen option to pass on the host that will recover the cluster."""
+    """Format the report of `recover --stand-by`. The report includes a --seen option, which the user must pass to
+    `recover` on the host that creates the new cluster.
+    """
     rows = [("On standby", report.host)]
     if in_full:
         rows += [("Manifests", f"moved to {report.aside}"), ("Journal", report.journal)]

@@ -13,8 +13,8 @@ from backstay.resolve.sources import Sources
 
 
 class NewData(NamedTuple):
-    """The default recovery mode, which is also used for --join, --from and --at. If none of these options is given, the
-    cluster's health determines whether this host joins the cluster or creates a new one.
+    """The default recovery mode, which replaces this host's etcd data by joining the cluster or creating a new one. The
+    user can choose with --join, --from or --at. Otherwise, the choice depends on the cluster's health.
     """
 
     join: JoinOptions | None

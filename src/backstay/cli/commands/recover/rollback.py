@@ -25,7 +25,7 @@ def loss_rows(losses: Sequence[RollbackLoss]) -> list[tuple[str, object]]:
 
 
 def key_rows(notices: Sequence[str], unreadable: Sequence[str], *, has_restored_pki: bool) -> list[tuple[str, object]]:
-    """Return the rollback plan rows that describe how the CAs and encryption keys change when the old data is restored."""
+    """Return the rows of a rollback plan that describe its effect on the CAs and encryption keys."""
     pki = (
         [("Keys", "the CAs, service account key and flags from before the recovery are restored")]
         if has_restored_pki

@@ -201,8 +201,8 @@ def command(
     call.show(data, lambda: _with_companions(text(), beside, call.reporting))
     chosen = choice.chosen
     is_doubtful = bool(opened.unchecked or chosen.elsewhere) or (copies is not None and copies.is_doubtful)
-    # The change archive does not contain control-plane files, so unreadable changes do not matter if only these files
-    # are restored.
+    # Do not warn about unreadable parts of the change archive if only control-plane files are restored, because the
+    # archive does not contain those files.
     if chosen.unread and (target or only_plan or state.doubt):
         report_unread(chosen, call.reporting)
         is_doubtful = True

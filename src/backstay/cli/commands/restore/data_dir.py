@@ -1,7 +1,8 @@
 """The options of `backstay restore` for restoring to a data directory.
 
-The `@directory_options` decorator passes a `DirectoryOptions` to the command. Its `directory_options` method returns
-the argument for `plan_restore`, or None if the target is a file.
+The `@directory_options` decorator collects these options in a `DirectoryOptions` object and passes it to the command.
+The object's `directory_options` method converts them to the form that `plan_restore` expects, or returns None if the
+target is a file.
 """
 
 import functools

@@ -69,9 +69,11 @@ def undelete_backups(call: RepositoryCall, *, points: tuple[str, ...], everythin
 
 
 def _choose(copies: AllCopies, words: Sequence[str], now: datetime) -> list[Backup]:
-    """Return the backups to undelete: those specified in `words`, or all backups if `words` is empty. A backup can
-    exist in several repositories, and only its copies that are marked for deletion are included. If a specified backup
-    is not marked anywhere, raise the first repository error, or `PointNotExpired` if there was none.
+    """Return the backups to undelete: those specified in `words`, or all backups if `words` is empty. If a backup
+    exists in several repositories, only the copies that are marked for deletion are included.
+
+    Raise `PointNotExpired` if a specified backup is not marked in any repository. If a repository could not be read,
+    raise its error instead.
     """
     backups = copies.backups
     recallable = copies.run(lambda place: place.recallable())

@@ -202,8 +202,8 @@ def _own_warnings(outcome: CopyOutcome) -> list[Finding]:
 
 
 def _unmounted_files(outcome: CopyOutcome) -> list[Finding]:
-    """Return the notes about control-plane files that are not mounted. They are printed here because missing mounts can
-    be detected only from inside the pod.
+    """Return the findings about control-plane files that are not mounted in the pod. They are included in the run's
+    output because a missing mount can be detected only from inside the pod.
     """
     return [one for one in dict.fromkeys(outcome.findings) if one.code == COMPANION_NOT_MOUNTED.code]
 

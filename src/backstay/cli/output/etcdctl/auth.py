@@ -34,8 +34,8 @@ def done_answer(sentence: str, response: HeaderResponse, *, is_hex: bool) -> Pri
 def names_answer(
     names: Sequence[str], response: Message, header: rpc.ResponseHeader | None = None, *, is_hex: bool = False
 ) -> Printable:
-    """Return the output for `user list` and `role list`. Only `role list` supports the `fields` format, for which it
-    passes `header`.
+    """Return the output for `user list` and `role list`. The `fields` format is available only if `header` is given, as
+    it is for `role list`.
     """
     if header is None:
         return Printable(lambda: lines(*names), response)

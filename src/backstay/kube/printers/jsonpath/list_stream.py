@@ -55,8 +55,8 @@ _JSON = _Writing(_one_of_a_list, "[\n    ", ",\n    ", "\n]\n", "[]\n")
 
 
 class _Question(NamedTuple):
-    """A JSONPath expression from one part of the template. It is evaluated for one object at a time, as if that object
-    were the only item in the list. For a `range`, `body` is the template inside the loop; otherwise it is None.
+    """A JSONPath expression from one part of the template, which is evaluated separately for each object as if it were
+    the only item in the list. `body` is the loop body of a `range`, and None for other expressions.
     """
 
     part: int
@@ -141,8 +141,8 @@ def _of_each(path: Path) -> list[Path]:
 
 def _without_unions(nodes: tuple[Any, ...]) -> list[Path]:
     if any(isinstance(node, Constant) for node in nodes):
-        # A string constant is printed once for the whole list. Evaluating the path separately for each object would
-        # repeat it.
+        # A path that contains a constant cannot be evaluated one object at a time. A string constant is printed once
+        # for the whole list, and would be repeated for each object.
         return []
     indexes = [position for position, node in enumerate(nodes) if isinstance(node, Union)]
     if not indexes:

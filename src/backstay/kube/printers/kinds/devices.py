@@ -206,10 +206,11 @@ _DONE = ("Canceled", "Interrupted", "Completed")
 
 
 def _active_responder(item: JsonObject) -> tuple[JsonObject | None, int, int]:
-    """Return the active eviction responder, the number of responders that have started, and the total number of
+    """Return the current eviction responder, the number of responders that have started, and the total number of
     responders.
 
-    If no responder is active, the one that finished last is returned in its place, or None if no responder has started.
+    The current responder is the active one or, if none is active, the last finished one. It is None if no responder has
+    started.
     """
     every = items(item, "status", "targetResponders")
     active = [entry for entry in every if entry.get("state") == "Active"]

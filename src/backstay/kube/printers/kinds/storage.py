@@ -125,7 +125,8 @@ def storage_class(listed: Sequence[JsonObject]) -> tuple[Column, ...]:
 VOLUME_ATTRIBUTES_CLASS = (NAME, Column("DriverName", at("driverName")), AGE)
 VOLUME_ATTACHMENT = (
     NAME,
-    # The API server also marks this column as a name column, so it gets the kind prefix too.
+    # The API server also marks this column as a name column, so its values are prefixed with the kind whenever the name
+    # is.
     Column("Attacher", at("spec", "attacher"), is_name=True),
     Column("PV", at("spec", "source", "persistentVolumeName")),
     Column("Node", at("spec", "nodeName")),

@@ -81,8 +81,8 @@ _TABLES: dict[str, Columns] = {
 }
 
 
-# The columns that older API servers use. Each entry includes the first release that is known to have the new columns.
-# Only 1.30, 1.34 and 1.37 were compared, so a change may have occurred in an earlier release.
+# The table columns of older API servers, each with the first release that is known to use the new columns instead. Only
+# 1.30, 1.34 and 1.37 were compared, so the columns may have changed in an earlier release.
 _OLDER: dict[str, tuple[Release, Columns]] = {
     "customresourcedefinitions.apiextensions.k8s.io": (Release(1, 37), WITHOUT_TABLE),
     "ingressclasses.networking.k8s.io": (Release(1, 37), (NAME, *networking.INGRESS_CLASS[1:])),

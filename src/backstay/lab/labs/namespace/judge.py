@@ -76,8 +76,8 @@ def _is_missing_or_edited(change: ObjectChange) -> bool:
 
 
 def _is_of_a_controller(obj: KubernetesObject) -> bool:
-    """Check whether an object is created by a controller. `kube lost` reports missing objects of this kind, but the lab
-    has no controllers to recreate them.
+    """Check whether an object is normally created by a controller. `kube lost` reports such objects if they are
+    missing, but the lab has no controllers that could recreate them.
     """
     return obj.identity.resource == "replicasets" or left_out(obj.identity, obj.json, ExportContext()) is Left.MADE
 

@@ -187,8 +187,8 @@ class Gateway:
             await self._inbox.room()
             await outgoing.room()
             self._inbox.event(Op.MESSAGE, stream, message)
-            # Let the handler process this message so that its response counts towards backpressure before the next
-            # message is queued.
+            # Yield to the event loop so that the handler processes this message first. The backpressure check for the
+            # next message then takes this message's response into account.
             await asyncio.sleep(0)
             try:
                 message = await listen()

@@ -136,8 +136,8 @@ def _integer(value: Any, field: FieldDescriptor) -> int:
 
 
 def _is_base64(text: str) -> bool:
-    """Check whether `text` is standard or URL-safe base64, with or without padding. Line breaks are allowed, but they
-    count towards the length that determines whether padding is expected.
+    """Check whether `text` is standard or URL-safe base64. Line breaks are allowed. The text is expected to be padded
+    if its length, including line breaks, is a multiple of four, and unpadded otherwise.
     """
     found = _BASE64.fullmatch(text.replace("\r", "").replace("\n", ""))
     if found is None:
