@@ -1,8 +1,8 @@
 """Adapts the backed-up files of a control-plane host to a new or reinstalled host with a different name or address.
 
 The manifests keep all of their settings, because regenerating them with kubeadm would drop manual changes such as the
-encryption of Secrets. Each certificate that contains the old address is reissued by the backed-up CA with a new private
-key.
+encryption of Secrets. Certificates that contain the old address are reissued by the backed-up CA with a new private
+key, provided that the backup contains the required keys.
 """
 
 import contextlib
