@@ -1,4 +1,4 @@
-"""`kube lost` and the plan of `kube restore` after a day of changes: `python -m bench.evening [--nodes 100] [--days-ago 6]`.
+"""`kube lost`, `kube get` and the plan of `kube restore` after a day of changes: `python -m bench.evening [--days-ago 6]`.
 
 A namespace is deleted at the end of a busy day. The day's batches are written without etcd, which would need hours. Then etcd
 is restored from them, so that it continues the archive. backstay's clock is moved on by two minutes for each batch.
@@ -134,7 +134,7 @@ def _save(host: Host, client: Client) -> None:
 def _measure(when: str, namespace: str, host: Host, etcd: EtcdProcess, runs: int) -> None:
     with small_api_server(etcd.endpoint, etcd.data_dir.with_name("kubeconfig")) as server:
         host.environment["KUBECONFIG"] = str(server.kubeconfig)
-        for words in (("lost",), ("restore", "-n", namespace, "--dry-run")):
+        for words in (("lost",), ("restore", "-n", namespace, "--dry-run"), ("get", "near", "namespaces")):
             measured = of_several([host.measure("kube", *words) for _ in range(runs)])
             figures = f"{measured.processor_seconds:.1f} | {measured.private_bytes >> 20}"
             print(f"| {when} | `kube {words[0]}` | {figures} |", flush=True)

@@ -40,7 +40,8 @@ API server is ready.
 * *Manual* is a script that performs no checks and does not pause. It moves the manifests aside, runs `etcdutl snapshot restore`
   on an unencrypted snapshot, and moves the manifests back.
 * `recover --yes` reads from an encrypted repository whose newest backup has passed a restore test.
-* *After "yes"* is measured from the moment that an operator confirms the plan, after reading it for {READING_SECONDS} seconds.
+* *After "yes"* is the time from the operator's confirmation of the plan until the API server is ready. It does not include the
+  {READING_SECONDS} seconds allowed for reading the plan.
 * *Plan* is the run time of `recover --plan`.
 """
 
