@@ -235,7 +235,10 @@ def test_volumes_that_were_kept_are_freed_and_others_are_called_empty(
     said = capsys.readouterr().err
     assert "shop/kept: recovers its original data\n" in said
     assert "shop/lost: EMPTY: its original disk is being deleted" in said
-    assert "shop/forgotten: is bound to a recreated volume, which recovers the original data if the disk still exists" in said
+    assert (
+        "shop/forgotten: is bound to a recreated volume, which recovers the original data if the disk still exists"
+        in said
+    )
     freed, again = server.find("pv", "pv-kept"), server.find("pv", "pv-forgotten")
     assert freed is not None and again is not None
     assert (
