@@ -311,7 +311,7 @@ def test_a_single_member_needs_the_accepted_pause_and_a_known_disk_and_something
     with monkeypatch.context() as patch:
         patch.setattr(online, "disk_space", lambda *_: DiskSpace.UNKNOWN)
         hosts.timer()
-    assert "cannot check its disk space" in " ".join(hosts.type("status").out.split())
+    assert "disk space cannot be checked" in " ".join(hosts.type("status").out.split())
     assert not seen
     for _ in range(2):
         hosts.wait(days=1)
