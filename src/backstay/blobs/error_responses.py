@@ -112,10 +112,8 @@ def _unanswered(text: str, service: ServiceCodes, asked: Asked, why: str) -> err
         next_step = "set the endpoint in the location to the address and port of the storage API"
         return errors.StorageFailed(what, where=where, why=why, next_step=next_step)
     if "incorrectly configured region" in text:
-        why, next_step = (
-            "the bucket is in a different region",
-            "specify the bucket's region in the location with `region=NAME`",
-        )
+        why = "the bucket is in a different region"
+        next_step = "specify the bucket's region in the location with `region=NAME`"
         return errors.StorageFailed(what, where=where, why=why, next_step=next_step)
     if odd := re.search(r'object with invalid path: [^"\n]*"([^"\n]{1,200})"', text):
         why = f"another application has stored an object here whose name backstay cannot read: {odd[1]}"
@@ -148,12 +146,11 @@ def _unconnected(text: str, asked: Asked, why: str) -> errors.BackstayError:
             "open the port in the firewall; if this host can only reach the storage through a proxy, set HTTPS_PROXY"
         )
     elif "ConnectionRefused" in text:
-        why, next_step = (
-            f"{host} refused the connection",
-            "correct the endpoint in the location, or start the storage server",
-        )
+        why = f"{host} refused the connection"
+        next_step = "correct the endpoint in the location, or start the storage server"
     elif "InvalidContentType" in text:
-        why, next_step = f"{host} does not use TLS", "use `http://` in the endpoint, or connect to the TLS port"
+        why = f"{host} does not use TLS"
+        next_step = "use `http://` in the endpoint, or connect to the TLS port"
     return errors.StorageUnreachable(asked.what, where=asked.location, why=why, next_step=next_step)
 
 

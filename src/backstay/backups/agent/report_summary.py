@@ -168,8 +168,10 @@ def action_text(action: Action) -> str:
 
 def objectives(report: Report) -> list[Objective]:
     """Return the outcome of each objective: RPO, RTO, number of copies and retention."""
-    promise, problems = report.promise, report.of_kind(EventKind.PROBLEM)
-    gaps, drills = report.of_kind(EventKind.GAP), report.of_kind(EventKind.FAILED_DRILL, EventKind.SLOW_DRILL)
+    promise = report.promise
+    problems = report.of_kind(EventKind.PROBLEM)
+    gaps = report.of_kind(EventKind.GAP)
+    drills = report.of_kind(EventKind.FAILED_DRILL, EventKind.SLOW_DRILL)
     losses = [event for event in report.of_kind(EventKind.RECOVERY) if _has_lost_too_much(event, report)]
     deletions = [event for event in problems if _OF_RETENTION.intersection(event.results)]
     deletions += report.of_kind(EventKind.WRITE_OFF)

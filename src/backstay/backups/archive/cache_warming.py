@@ -32,7 +32,9 @@ def warm_cache(repository: Repository, root: Root, batches: int, revision: int) 
         points = [point for point in read_catalogue(repository).points if point.lineage == root.lineage]
         timeline = Timeline(repository, points)
         for point in points:
-            for window in timeline.after(point) if point.sequence == root.sequence else ():
+            if point.sequence != root.sequence:
+                continue
+            for window in timeline.after(point):
                 last_changes(repository, window, window.end)
     except (errors.BackstayError, MemoryError) as problem:
         _log.info("the cache of recent changes was not updated: %s", problem)

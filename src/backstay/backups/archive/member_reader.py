@@ -29,8 +29,9 @@ from backstay.runtime.closeable import Closing
 from backstay.snapshot.preferred_members import with_majority_first
 from backstay.text.values import Revision
 
-_WAIT_SECONDS, _MAX_WAIT_SECONDS = 10.0, 320.0
-"""The initial and maximum timeout for a member to send the next changes. The timeout doubles after each failure."""
+_WAIT_SECONDS = 10.0
+"""The initial timeout for a member to send the next changes. It doubles after each failure, up to the maximum below."""
+_MAX_WAIT_SECONDS = 320.0
 _REVISIONS_A_SECOND = 100
 """The assumed number of revisions that etcd reads per second. It is used to extend the timeout for a large backlog,
 because etcd reads the whole backlog before it sends anything.
@@ -63,8 +64,10 @@ class Members(Closing):
         self._state = state
         self._options = options
         self._snapshot = snapshot
-        self._clock, self._intervals = clock, intervals
-        self._number, self._timeout_seconds = 0, _WAIT_SECONDS
+        self._clock = clock
+        self._intervals = intervals
+        self._number = 0
+        self._timeout_seconds = _WAIT_SECONDS
         self._client: Client | None = None
         self._seconds: Seconds | None = None
         self._notes = deque[Pair](maxlen=MOST_NOTES)
@@ -206,7 +209,8 @@ class Members(Closing):
         """
         if self._end is None and last >= end.revision:
             require_same([record for record in records if record.main == end.revision], end)
-            self._end, self._timeout_seconds = end, _WAIT_SECONDS
+            self._end = end
+            self._timeout_seconds = _WAIT_SECONDS
         records = [record for record in records if record.main > end.revision]
         if records:
             self._end = end_of(last, records)

@@ -310,7 +310,9 @@ def create_slots(repository: Repository, spool: Spool, epoch: EpochId) -> None:
     if all(size_in(spool.store, name) is not None for name in _slot_names(repository, epoch)):
         return
     key = spool.key_of(epoch, str(epoch))
-    for slot in put_slots(repository, key) if key is not None else ():
+    if key is None:
+        return
+    for slot in put_slots(repository, key):
         if size_in(spool.store, slot.name) is None:
             spool.store.put(slot.name, repository.fetch(slot.name))
 

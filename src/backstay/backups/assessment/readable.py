@@ -105,10 +105,8 @@ def _finding(lost: Mapping[str, ValueGroup], server: HostKeys | None, settings: 
             server.path,
         )
     else:
-        why, step = (
-            "the API server is not configured with --encryption-provider-config",
-            "add that flag to the API server again",
-        )
+        why = "the API server is not configured with --encryption-provider-config"
+        step = "add that flag to the API server again"
     remedy = advice(
         "{}. Then run `backstay run --now`. The last readable backup is retained. If you accept that these values "
         "are lost, add this setting to the {} section of backstay.toml: given_up = {}",

@@ -121,11 +121,18 @@ def pack_companions(companions: CompanionSet, recipients: Recipients, time: date
     plain = io.BytesIO()
     with tarfile.open(fileobj=plain, mode="w") as archive:
         for file in companions.files:
-            listed, member = file.listed, tarfile.TarInfo(file.listed.path.lstrip("/"))
-            member.size, member.mode, member.mtime = len(file.content), listed.mode, int(time.timestamp())
-            member.uid, member.gid, member.uname, member.gname = listed.uid, listed.gid, listed.owner, listed.group
+            listed = file.listed
+            member = tarfile.TarInfo(file.listed.path.lstrip("/"))
+            member.size = len(file.content)
+            member.mode = listed.mode
+            member.mtime = int(time.timestamp())
+            member.uid = listed.uid
+            member.gid = listed.gid
+            member.uname = listed.owner
+            member.gname = listed.group
             if listed.link:
-                member.type, member.linkname = tarfile.SYMTYPE, listed.link
+                member.type = tarfile.SYMTYPE
+                member.linkname = listed.link
             archive.addfile(member, io.BytesIO(file.content))
     plain.seek(0)
     recipients = companion_recipients(companions.recipients) or recipients

@@ -24,7 +24,8 @@ from backstay.runtime import file_status
 from backstay.runtime.small_files import read_small
 from backstay.text.odd_characters import SAVE_AS_UTF_8, undecodable_line
 
-KEEPALIVE_SECONDS, KEEPALIVES = 15.0, 4  # Detect a dead connection after one minute.
+KEEPALIVE_SECONDS = 15.0
+KEEPALIVES = 4  # Detect a dead connection after one minute.
 CONNECT_SECONDS = 20.0
 NOTHING_THERE = (asyncssh.SFTPNoSuchFile, asyncssh.SFTPNoSuchPath, asyncssh.SFTPNotADirectory)
 _DENIED = (asyncssh.SFTPPermissionDenied, asyncssh.SFTPWriteProtect, asyncssh.SFTPCannotDelete)
