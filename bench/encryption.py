@@ -90,7 +90,7 @@ def table(found: Mapping[tuple[str, str], list[load.Figures]]) -> str:
         for what, unit, digits in (("rate", "/s", 1.0), ("processor", " µs", 1e6)):
             cells = [median(each[what] for each in side) * digits for side in (ours, sealed, theirs)]
             ratio = median(two[what] / one[what] for one, two in zip(ours, sealed, strict=True))
-            name = f"{job}s" if what == "rate" else f"processor time of a {job}"
+            name = f"{job}s" if what == "rate" else f"CPU time of a {job}"
             lines.append(f"| {name} | " + " | ".join(f"{each:,.0f}{unit}" for each in cells) + f" | {ratio:.2f} |")
     return "\n".join(lines)
 

@@ -18,7 +18,7 @@ is on the disk. *Ratio* is our figure divided by etcd's. For rates (/s), more th
 
 ![These ratios as a bar chart]({chart})
 
-We measured the processor time of a put and of a get under six loads: 16, 64 or 256 calls at a time, over one connection or sixteen.
+We measured the CPU time of a put and of a get under six loads: 16, 64 or 256 calls at a time, over one connection or sixteen.
 For each kind of call, the table has the times from the load with the worst ratio.
 
 Medians of at least {rounds} rounds; {load}. The two servers took turns at each job, and
@@ -65,7 +65,7 @@ def section(record: Record, found: Sequence[Reached]) -> str:
 
 
 def details(record: Record) -> str:
-    """Every cell with calls: rate, latencies, processor time."""
+    """Every cell with calls: rate, latencies, CPU time."""
     rows = [(cell, *_details(record, cell)) for cell in record.cells() if record.knows(cell, "rate")]
     if not rows:
         return ""

@@ -39,7 +39,7 @@ def test_a_goal_over_several_cells_is_judged_by_the_worst(tmp_path: Path) -> Non
     found = {each.goal.what: each for each in goals.reached(measured(tmp_path / "run.jsonl"))}
     puts, processor, start = (
         found["puts, 64 at a time"],
-        found["processor time of a put"],
+        found["CPU time of a put"],
         found["start with 1 GiB of data"],
     )
     assert (puts.ratio, processor.ratio, start.ratio) == (0.5, 2.0, 0.5)
