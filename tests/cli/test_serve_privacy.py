@@ -2,8 +2,6 @@
 
 import http.client
 import json
-import os
-import re
 import shlex
 import signal
 import subprocess
@@ -15,6 +13,7 @@ import pytest
 from backstay.cli.app import run
 from backstay.testing import Etcd
 from tests.support.backups.sample_repository import Cluster
+from tests.support.commands.other_user import listening_ports
 
 
 @pytest.mark.slow
@@ -34,9 +33,7 @@ def test_a_backup_is_served_on_a_private_socket_and_the_printed_command_connects
             assert socket.parent.stat().st_mode & 0o777 == 0o700
             assert run(words[1:], {}) == 0
             assert "/secret" in capsys.readouterr().out
-            owned = {os.readlink(link) for link in Path(f"/proc/{process.pid}/fd").iterdir()}
-            tables = "".join(table.read_text() for table in Path("/proc/net").glob("tcp*"))
-            assert not [inode for inode in re.findall(r"socket:\[(\d+)\]", " ".join(owned)) if f" {inode} " in tables]
+            assert listening_ports(process.pid) == set()
         finally:
             process.send_signal(signal.SIGTERM)
         process.communicate(timeout=60)
