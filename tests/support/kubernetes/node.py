@@ -69,7 +69,7 @@ class Node(threading.Thread):
             pods = self._api.read(f"/api/v1/pods?fieldSelector=spec.nodeName={self.name}")["items"]
             for pod in pods:
                 self._follow(pod)
-            self._end_deleted({each["metadata"]["name"] for each in pods})
+            self._end_deleted({each["metadata"]["uid"] for each in pods})
 
     def _beat(self) -> None:
         """Send a heartbeat that reports the node as Ready. The controllers taint a node after 40 to 50 seconds without
@@ -88,18 +88,18 @@ class Node(threading.Thread):
 
     def _follow(self, pod: dict[str, Any]) -> None:
         """Reconcile one pod: start it if it is new, stop it if it is being deleted, and report its status once it has exited."""
-        name, path = pod["metadata"]["name"], _path(pod)
-        process = self._running.get(name)
+        uid = pod["metadata"]["uid"]
+        path = _path(pod)
+        process = self._running.get(uid)
         if pod["metadata"].get("deletionTimestamp"):
             if process is not None:
                 process.terminate()
                 process.wait(30)
             self._api.delete(f"{path}?gracePeriodSeconds=0")
         elif process is None and pod["status"].get("phase") not in _OVER:
-            self._running[name] = self._start(pod)
+            self._running[uid] = self._start(pod)
             self._update(f"{path}/status", {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]})
-        elif process is not None and process.poll() is not None:
-            del self._running[name]
+        elif process is not None and process.poll() is not None and pod["status"].get("phase") not in _OVER:
             phase = _OVER[process.returncode != 0]
             ended = {"exitCode": process.returncode, "reason": "Completed" if phase == _OVER[0] else "Error"}
             status = {"name": "backstay", "image": "", "imageID": "", "ready": False, "restartCount": 0}
@@ -112,9 +112,9 @@ class Node(threading.Thread):
                 },
             )
 
-    def _end_deleted(self, names: set[str]) -> None:
-        for name in self._running.keys() - names:
-            process = self._running.pop(name)
+    def _end_deleted(self, uids: set[str]) -> None:
+        for uid in self._running.keys() - uids:
+            process = self._running.pop(uid)
             process.terminate()
             process.wait(30)
 
