@@ -341,6 +341,17 @@ def test_a_manifest_that_no_kubelet_can_read_is_the_cause(
     assert said.next_command.startswith(command)
 
 
+def test_a_broken_api_server_manifest_is_not_blamed_for_a_missing_etcd_manifest(
+    store: Store, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    host = host_of("kubeadm", store, tmp_path, serves=False)
+    host.path("/etc/kubernetes/manifests/etcd.yaml").unlink()
+    host.path("/etc/kubernetes/manifests/kube-apiserver.yaml").write_text("kind: Pod\n\tspec: {}\n")
+    said = diagnosed(host, monkeypatch)
+    assert said.cause == "manifest-missing"
+    assert said.next_command.startswith("sudo kubeadm init phase etcd local")
+
+
 @pytest.mark.parametrize("layout", ["kubeadm", "external", "openshift", "rke2"])
 def test_a_copy_of_a_manifest_is_named_before_it_runs(
     layout: str, store: Store, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -124,14 +124,8 @@ class Signature:
 
     @property
     def is_about_network(self) -> bool:
-        """Whether this log message may explain why members cannot connect to each other. This is always true for a
-        signature that requires additional words in the line (`beside`).
-        """
-        return bool(self.beside) or self.proves in (
-            NAME_UNRESOLVED,
-            PROXY_BETWEEN_MEMBERS,
-            CERTIFICATE_NAMES,
-        )
+        """Whether this log message may explain why members cannot connect to each other."""
+        return self.beside == _OF_PEERS or self.proves in (NAME_UNRESOLVED, PROXY_BETWEEN_MEMBERS, CERTIFICATE_NAMES)
 
     def is_ended_by(self, later_lines: Iterable[str]) -> bool:
         """Check whether any of the `later_lines` shows that the problem has been resolved."""

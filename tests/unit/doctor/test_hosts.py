@@ -68,6 +68,15 @@ def test_a_problem_of_the_host_is_not_called_damage(line: str, file_system: str,
     assert "backstay recover" not in found.next_command
 
 
+def test_a_file_system_error_does_not_explain_a_later_failure_to_join(tmp_path: Path) -> None:
+    """etcd only contacts its peers after it has opened its files, so the older error no longer applies."""
+    old = "mvcc/backend: cannot open database at /d/db (invalid argument)"
+    new = "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs"
+    alone = said(ended(tmp_path / "alone", new)).proof.code
+    both = said(ended(tmp_path / "both", new, log=log_of("journalctl -u etcd", [old, new]))).proof.code
+    assert both == alone
+
+
 @pytest.mark.parametrize("file_system", ["ext4", "nfs4"])
 def test_the_warning_of_a_purge_is_not_taken_for_a_lock_of_another_process(file_system: str, tmp_path: Path) -> None:
     def code(message: str) -> str:

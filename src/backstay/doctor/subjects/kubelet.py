@@ -54,7 +54,7 @@ def manifests(facts: Facts) -> Iterator[Finding]:
             if facts.moved_manifest
             else "no other etcd manifest was found"
         )
-        if (unread := found.unread_manifest) is not None:
+        if (unread := found.unread_etcd_manifest) is not None:
             yield MANIFEST_MISSING.at(unread.subject, f"{unread.evidence}; {moved}")
         else:
             yield MANIFEST_MISSING.at(str(found.manifests / "etcd.yaml"), f"the file does not exist; {moved}")
@@ -81,7 +81,8 @@ def manifest_missing(facts: Facts, proof: Finding) -> Advice:
     The data directory is checked first, because the kubelet starts etcd immediately, whether or not it has data.
     """
     assert facts.discovery is not None
-    unread, target = facts.discovery.unread_manifest, facts.discovery.manifests / "etcd.yaml"
+    unread = facts.discovery.unread_etcd_manifest
+    target = facts.discovery.manifests / "etcd.yaml"
     if unread is not None and unread.evidence != EMPTY:
         return Decision(
             "fix the error in the manifest; the kubelet will then start etcd",

@@ -299,11 +299,17 @@ class EtcdHost:
         return tuple(copies)
 
     @property
-    def unread_manifest(self) -> Finding | None:
-        """The finding for the first static pod manifest that could not be read or parsed, or None. The affected file
-        may be etcd's manifest.
+    def unread_manifests(self) -> list[Finding]:
+        """The findings for the static pod manifests that could not be read or parsed."""
+        return [finding for finding in self.findings if finding.subject.startswith(f"{self.manifests}/")]
+
+    @property
+    def unread_etcd_manifest(self) -> Finding | None:
+        """The finding for an unreadable manifest that may be etcd's, or None. Files that are named after another
+        control-plane component are excluded.
         """
-        return next((finding for finding in self.findings if finding.subject.startswith(f"{self.manifests}/")), None)
+        others = set(CONTROL_PLANE) - {"etcd"}
+        return next((finding for finding in self.unread_manifests if Path(finding.subject).stem not in others), None)
 
     def rivals_of(self, manifest: Path, program: str) -> tuple[StaticPod, ...]:
         """Return the static pods that duplicate the pod in `manifest`. The kubelet may run a duplicate alongside the

@@ -120,7 +120,7 @@ def is_new(discovery: EtcdHost) -> bool:
     """Check whether a host has no control-plane installation at all. A host with a partial installation does not count
     as new, because the operator must decide what to do with it.
     """
-    return not discovery.found and discovery.server is None and discovery.unread_manifest is None
+    return not discovery.found and discovery.server is None and not discovery.unread_manifests
 
 
 def stage(companions: Sequence[CompanionFile], scratch: Path, host: Host, disk: Disk, now: datetime) -> FilesOfNewHost:
