@@ -1,4 +1,4 @@
-"""A real kubeadm node that 0.9.0 has set up: the upgrade, the archive, a reboot, and deletions that only the timer sees."""
+"""A real kubeadm node that 0.10.0 has set up: the upgrade, the archive, a reboot, and deletions that only the timer sees."""
 
 import base64
 import re
@@ -26,11 +26,13 @@ def test_an_upgraded_host_keeps_every_change_across_a_reboot_and_brings_deleted_
     host.open_shop()
     create_other_objects(host)
     set_up_with_last_release(host)
+    before_upgrade = change_secret(host, "before the upgrade")
+    wait_for_timer(host)
     old_backups = list_backups(host)
 
     upgrade(host)
     assert backstay.__version__ in host.check("backstay version")
-    assert old_backups < list_backups(host)
+    assert old_backups <= list_backups(host)
     wait_for_timer(host)
     assert "Changes were last archived" in host.type(README, "sudo backstay status").out
     backups = list_backups(host)
@@ -47,6 +49,7 @@ def test_an_upgraded_host_keeps_every_change_across_a_reboot_and_brings_deleted_
     compact_history(host)
     assert list_backups(host) == backups, "a gap in the archive causes an extra backup"
     history = host.type(JOBS, "sudo backstay kube history secret/token -n shop", token="word", shop="production")
+    assert before_upgrade in history.out
     assert before_reboot in history.out
     assert after_reboot in history.out
     host.check("sudo backstay kube restore secret/word -n production --yes")
@@ -54,6 +57,9 @@ def test_an_upgraded_host_keeps_every_change_across_a_reboot_and_brings_deleted_
     assert_quiet(host)
 
     assert_that_a_deleted_namespace_comes_back(host, scenario)
+    backups = list_backups(host)
+    host.check("sudo backstay run --now")
+    assert list_backups(host) - backups
 
 
 def assert_that_a_deleted_namespace_comes_back(host: Host, scenario: Scenario) -> None:
@@ -82,7 +88,7 @@ def create_other_objects(host: Host) -> None:
 
 def set_up_with_last_release(host: Host) -> None:
     """README's set-up, whose secret keys then leave the host. The next backup is half a day away."""
-    host.check("dpkg --purge backstay; dpkg --install released/backstay_0.9.0_amd64.deb; mkdir -p /mnt/nas")
+    host.check("dpkg --purge backstay; dpkg --install released/backstay_0.10.0_amd64.deb; mkdir -p /mnt/nas")
     options = f"--schedule $(date -d '12 hours' +%H:00) --keep-daily 7 {CONFIGURATION}"
     host.type(README, "sudo backstay config init --to /mnt/backups --to /mnt/nas", options)
     host.mail_alerts(CONFIGURATION)

@@ -1,6 +1,7 @@
 """What an administrator downloads, built from this checkout for this machine: the .deb, the image and the chart."""
 
 import shutil
+import sys
 import tempfile
 from pathlib import Path
 
@@ -17,8 +18,8 @@ from tools.release.packages import make_tree, write_deb
 
 SOURCES = tuple(ROOT / name for name in ("src", "deploy", "requirements/base.lock", "tools/image", "tools/release"))
 """The packages are built again when a file in one of these changes."""
-RELEASED = "0191edaa"
-"""The commit of 0.9.0, from which a test upgrades."""
+RELEASED = "1e60d5540"
+"""The commit of 0.10.0, from which a test upgrades."""
 _BUILD_RELEASED = """\
 import sys
 from pathlib import Path
@@ -55,8 +56,7 @@ def write_released_package(target: Path) -> None:
         built.mkdir()
         export_commit(RELEASED, source)
         in_source = ["env", "-C", str(source), f"PYTHONPATH={source / 'src'}"]
-        # That release contains Debian's Python, and pip chooses the dependencies for the Python that it runs on.
-        run([*in_source, "/usr/bin/python3", "tools/setup_environment.py", "--only-dependencies"])
+        run([*in_source, sys.executable, "tools/setup_environment.py", "--only-dependencies"])
         run([*in_source, ".venv/bin/python", "-c", _BUILD_RELEASED, str(built), scratch])
         (package,) = built.glob("backstay_*.deb")
         shutil.move(package, target)
