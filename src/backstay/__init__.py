@@ -8,5 +8,5 @@ lazy from backstay import errors as errors
 lazy from backstay.client import connect, connect_async
 lazy from backstay.library import Backup, open_source
 
-__version__ = "0.10.0"
+__version__ = "0.11.0"
 __all__ = ["Backup", "__version__", "connect", "connect_async", "open_source"]

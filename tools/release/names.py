@@ -21,7 +21,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent.parent
-PAGES = ("README.md", "docs/guide/install.md", "docs/guide/helm.md")
+PAGES = ("README.md", "docs/guide/install.md", "docs/guide/helm.md", "docs/guide/fleet.md")
 CHANGES = "CHANGELOG.md"
 RULES = "src/backstay/backups/deploy/files/prometheus-rules.yaml"
 VERSION = re.compile(r"\d+\.\d+\.\d+")
