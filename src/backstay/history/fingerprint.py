@@ -17,6 +17,7 @@ from typing import NamedTuple
 from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES, POD_MARKS, has_controller, is_of_pod
 from backstay.text.values import Revision, after_prefix
 lazy from backstay.formats import schema
+lazy from backstay.formats.encryption_metadata import decode_sealing_note, encode_sealing_note
 lazy from backstay.formats.recovery_record import RecoveryRecord, decode_recoveries
 lazy from backstay.repository.points.source import RecordIndex, classify
 lazy from backstay.runtime import native
@@ -309,7 +310,6 @@ def fingerprint_of(store: OpenedStore, records: RecordIndex | None = None) -> Fi
     if records is None:
         fast = native_walk.classified(store) if native.absent is None else None
         records = (fast or classify(store)).index
-    sealing = store.item(schema.META, schema.SEALING)
     source = StoredSource(store)
 
     def is_managed(key: bytes) -> bool:
@@ -322,8 +322,22 @@ def fingerprint_of(store: OpenedStore, records: RecordIndex | None = None) -> Fi
         records=records,
         keys=KeyTable.of(source.key_fields(NEWEST), is_managed, keys_of_pods(source)),
         recoveries=recoveries_of(store),
-        encryption=hashlib.sha256(sealing).hexdigest()[:16] if sealing else "",
+        encryption=_encryption_hash(store),
     )
+
+
+def _encryption_hash(store: OpenedStore) -> str:
+    """Return a hash that changes when `backstay serve` re-encrypts its values, or an empty string if it does not encrypt.
+
+    The metadata's Raft index changes with every write, so it is included only during a re-encryption, when the same
+    keys do not imply the same ciphertexts.
+    """
+    stored = store.item(schema.META, schema.SEALING)
+    if not stored:
+        return ""
+    note = decode_sealing_note(stored)
+    index = 0 if note.rule else note.consistent_index
+    return hashlib.sha256(encode_sealing_note(note, index)).hexdigest()[:16]
 
 
 def keys_of_pods(source: Source, revision: Revision = NEWEST) -> set[bytes]:
