@@ -423,7 +423,8 @@ def test_a_second_recovery_and_status_report_that_the_nodes_are_still_locked_out
     host.json("backup", "near", "--with-companions", "kubeadm")
     again = ("recover", "--yes", "--cluster-name", "cp1", "--at")
     assert host.run(*again, "latest") == ExitStatus.WARNINGS, host.err
-    assert "are locked out" in host.err and "recover --pki restore" in host.out
+    assert "the original nodes and users cannot connect" in host.err
+    assert "recover --pki restore" in host.out
     assert host.run("status", "-o", "json") != 0
     assert "pki-not-restored" in host.out
     # The later backups contain the new CA beside the saved data, which must not be mistaken for a rotation.

@@ -223,7 +223,7 @@ def test_a_store_that_is_not_known_is_not_guessed(workstation: Workstation, newe
     workstation.type("backstay recover --yes --data-dir mistyped", errors.InstallationUnclear.kind.exit_status)
     (saved,) = workstation.home.rglob("manual-starts/*.json")
     saved.write_text("[")
-    assert "as usual" in workstation.type("backstay doctor", 4)
+    assert "etcd instance that is configured in backstay.toml" in workstation.type("backstay doctor", 4)
     assert "as usual" in workstation.type("backstay recover --yes", errors.NoEtcdFound.kind.exit_status)
     assert not list(workstation.home.glob("default.etcd.*"))
 
