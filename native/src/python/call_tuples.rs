@@ -5,11 +5,11 @@ use bytes::Bytes;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyTuple};
 
-/// The members of the Python `Op` enum, one for each gRPC method and one for each of the four stream events.
+/// The values of Python's `Op` enum, one for each gRPC method and one for each of the four stream events.
 pub struct Operations {
-    /// The `Op` members for the gRPC methods, in method table order.
+    /// The values for the gRPC methods, in method table order.
     pub methods: Vec<Py<PyAny>>,
-    /// The `Op` members for the stream events `OPEN`, `MESSAGE`, `HALF_CLOSE` and `CANCEL`.
+    /// The values for the stream events `OPEN`, `MESSAGE`, `HALF_CLOSE` and `CANCEL`.
     pub events: [Py<PyAny>; 4],
 }
 

@@ -17,7 +17,7 @@ struct TakenCall {
     waiting: Waiting,
 }
 
-/// State that is accessed only by the database thread.
+/// State that is accessed only by the thread that is handling calls.
 #[derive(Default)]
 pub struct StoreThread {
     taken: Vec<Option<TakenCall>>,

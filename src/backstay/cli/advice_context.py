@@ -102,8 +102,8 @@ def naming_subjects(ctx: click.Context) -> AbstractContextManager[None]:
     path = _typed(typed, read)
     if os.path.isfile(path):
         subjects["file"] = path
-    # Record the source only if it was a positional argument. A command that accepts --from reads several sources, so it
-    # is unclear which one a suggested command should use.
+    # Record the source only if it was a positional argument. A command that accepts --from may read several sources, so
+    # it is unclear which one a suggested command should use.
     if path and read in arguments:
         subjects["source"] = f"{path}@{at}" if (at := _typed(typed, "at")) else path
         if os.path.isdir(path):

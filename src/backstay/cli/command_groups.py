@@ -91,7 +91,7 @@ _KILLED_BEFORE_ETCD = (
     *("drill", "verify", "check", "restore", "restore-keys", "kube", "console", "keys", "get", "hashkv"),
 )
 """The commands that read whole databases and therefore raise their OOM score. `serve`, `cluster`, `recover` and
-`doctor` are excluded because they run or start a real etcd, which would inherit the score.
+`doctor` are excluded because they act as etcd or start an etcd, which would inherit the score.
 """
 
 

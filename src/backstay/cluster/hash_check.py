@@ -1,5 +1,4 @@
-"""Checks that all members of a cluster have the same data as the restore source by comparing HashKV values at the same
-revision.
+"""Checks that all members of a cluster have the same data by comparing HashKV values at the same revision.
 
 The check runs after a cluster has been started and after a host has joined a cluster.
 """

@@ -7,6 +7,6 @@
 * `pages/` has one module per page.
 * `files/` contains the templates, stylesheet and script.
 
-Each page computes plain values that a template renders, escaping all text. As in the CLI, all data comes from `resolve`
-and `kube`.
+Each page computes plain values that a template renders, escaping all text. The data comes from the same packages that
+the CLI uses, such as `resolve` and `kube`.
 """

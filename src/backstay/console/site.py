@@ -121,7 +121,7 @@ class Dataset:
         return find_spans(own, rpos, since=first, now=last, newest=last)
 
     def backup(self, at: str) -> Backup | None:
-        """Return the backup that `at` identifies in a URL, or None if there is no such backup."""
+        """Return the backup selected by a URL's `at` parameter, or None if there is no such backup."""
         own = next((backup for backup in reversed(self.backups) if at in (backup.at, backup.id)), None)
         return self.elsewhere[at][1] if own is None and at in self.elsewhere else own
 

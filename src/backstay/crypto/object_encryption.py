@@ -105,7 +105,8 @@ PLAIN_EPOCH = EpochId(0, bytes(8))
 @dataclass(frozen=True, slots=True)
 class EpochKey:
     """The 32-byte encryption key for one epoch (the period for which a key is used). The only unencrypted copy on disk
-    is in the state directory of the host that writes the backups, where it is kept for one day.
+    is in the state directory of the host that writes the backups, which keeps today's key and the keys needed for its
+    last backup.
     """
 
     id: EpochId

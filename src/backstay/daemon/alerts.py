@@ -301,7 +301,7 @@ class Alerts:
         is_silenced = functools.cache(self.is_silenced)
         for receiver, alarm in self._alarms(topic).items():
             is_early = self.is_restart_likely and topic in (BACKUPS, PROMISES, VERDICT) and not alarm.last.codes
-            # Skip receivers that have already failed, because each attempt can take 30 seconds.
+            # Skip receivers that have already failed, because each attempt can take 20 seconds.
             if is_early or receiver in self._failed:
                 if problem_set is not None:
                     alarm.note(problem_set, now)

@@ -107,8 +107,9 @@ class BaseRun(ABC):
                 self._remove_leftovers()
                 yield
             except Terminated:
-                # The run timed out. Leave it recorded as unfinished, so that the next run reports it. Ctrl-C is not
-                # handled this way, because a deliberate interruption should not be reported.
+                # The run received SIGTERM, for example because it timed out. Leave it recorded as unfinished, so that
+                # the next run reports it. Ctrl-C is not handled this way, because a deliberate interruption should not
+                # be reported.
                 is_terminated = True
                 raise
             finally:

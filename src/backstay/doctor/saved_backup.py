@@ -26,7 +26,9 @@ class SavedBackup:
 
 
 type ReadBackups = Callable[[], Generator[SavedBackup]]
-"""A function that yields one backup for each version of the control-plane files, newest first. Backups are read lazily."""
+"""A function that yields one backup for each version of the control-plane files, newest first within each repository.
+Backups are read lazily.
+"""
 
 
 def no_backups() -> Generator[SavedBackup]:

@@ -190,7 +190,7 @@ _Part = _Literal | _Sudo | _Program | _Call | _Remote
 class Command(str):
     """A shell command or fragment that is already quoted, so it is not quoted again when inserted into another command.
 
-    `Command(text)` creates a fragment that needs no quoting, such as an option without a value.
+    `Command(text)` uses `text` verbatim, so pass only shell-safe text, such as an option name.
     """
 
     parts: tuple[_Part, ...]

@@ -239,7 +239,7 @@ class ConnectionOptions:
     """Whether a member without a leader should reject calls and cancel watches instead of waiting for a leader."""
     waits_for_ready: bool = False
     """Whether a call keeps trying an unreachable member until the call's deadline, even if there is only one endpoint.
-    The client waits only for members that have responded before.
+    The client waits only if at least one member has responded before.
     """
 
     def __post_init__(self) -> None:

@@ -2,7 +2,7 @@
 
 This module does no I/O: the caller passes in the directory listings. Other modules check the file contents.
 
-    DATA/       0700  member/ (proxy/ is from etcd 2 or earlier); a distribution such as k3s may add its own files
+    DATA/       0700  member/ (proxy/ is from the legacy v2 proxy); a distribution such as k3s may add its own files
       member/     0700  snap/, wal/; wal.tmp and wal.broken.* are left over from an interrupted creation
         snap/       0700    db, TERM-INDEX.snap, INDEX.snap.db (a database received from the leader);
                             tmp*, db.tmp*, *.snap.broken are left over

@@ -273,9 +273,9 @@ class KeyspaceSurvey:
             return
         if before is not None and plausible and self._compact > 1:
             self._note_gap(main, key)
-        # Accept a gap in a key's version numbers if the previous record is at or below the compact revision, because
-        # compaction may have removed the records in between. Report any other gap: etcd may only have miscounted the
-        # versions, but that looks the same as corruption.
+        # Only warn about a gap in a key's version numbers if the previous record is at or below the compact revision,
+        # because compaction may have removed the records in between. Report any other gap as an error: etcd may only
+        # have miscounted the versions, but that looks the same as corruption.
         if before is None or before <= _LIFE_MASK or not plausible:
             self._report(
                 RECORD_INCONSISTENT,

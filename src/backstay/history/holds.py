@@ -25,8 +25,8 @@ class LastState(NamedTuple):
     at: str
     is_plain: bool
     is_found_by_name: bool
-    """Whether `kube restore` finds this restore point automatically, without `--at`. It does if a single namespace was
-    deleted and has not been recreated.
+    """Whether `kube restore` finds this restore point automatically, without `--at`. It does in a repository if a
+    single namespace was deleted and has not been recreated.
     """
     time: datetime | None = None
     """The time at which the deletion started, if it can be determined from etcd's history."""

@@ -188,8 +188,8 @@ class Memory(NamedTuple):
 
 
 def last_regular(remembered: Sequence[LastBackup]) -> LastBackup:
-    """Return the last scheduled or manual backup in `remembered`. If the list contains only extra backups, which are
-    taken after an incident, return the last of those.
+    """Return the last scheduled or manual backup in `remembered`. If the list contains only extra (unscheduled)
+    backups, return the last of those.
     """
     return next((backup for backup in reversed(remembered) if not backup.is_extra), remembered[-1])
 

@@ -177,7 +177,9 @@ class Ledger(Protocol):
         """Return the unresolved retention holds for history breaks. Holds created by an operator are not included."""
 
     def accepted(self) -> Collection[str]:
-        """Return the backups that were followed by a data loss that is already known, so that the loss is not reported again."""
+        """Return the backups that were followed by a data loss that has already been accepted or resolved, so that the
+        loss is not reported again.
+        """
 
     def uncompared(self) -> Sequence[str]:
         """Return the backups that cannot expire yet because no later backup has been compared with them to check for data loss."""

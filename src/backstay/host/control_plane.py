@@ -7,8 +7,8 @@
     k0s           run by k0s, which is run by systemd
     person        started manually
 
-`recover` stops the components in `STOP_ORDER` and starts them in reverse order. A recovery plan records each one as a
-`Component`, and the `member` package inspects and controls it.
+`recover` stops the components in `STOP_ORDER`, and later starts etcd before the others. A recovery plan records each
+one as a `Component`, and the `member` package inspects and controls it.
 """
 
 import fcntl

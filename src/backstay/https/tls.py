@@ -1,4 +1,4 @@
-"""Builds every TLS client context, so that all connections accept the same certificates."""
+"""Builds TLS client contexts in one place, so that connections accept the same certificates."""
 
 import ssl
 from enum import Enum, auto

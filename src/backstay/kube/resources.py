@@ -98,7 +98,7 @@ _SPECIAL = (
     Resource("", "peerserverleases", "Endpoints", False, "peerserverleases", is_special=True),
 )
 SPECIAL = frozenset(resource.resource for resource in _SPECIAL)
-"""The names of the API server's internal resources (range allocations and leases). Their type is determined by the etcd
+"""The names of the API server's internal resources (range allocations and leases). Their objects are named by the etcd
 key alone, and their values are never encrypted.
 """
 

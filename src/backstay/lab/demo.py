@@ -1,8 +1,8 @@
 """The sample cluster and scripted walkthrough for `backstay demo`.
 
-The cluster is the labs' control plane, running in a temporary directory with `backstay serve` as etcd and a simulated
-API server. It does not use a separate network namespace, so that a browser can reach the console. The labs' connection
-filter (`fence`) prevents its commands from reaching other servers.
+The demo reuses the control plane from the training labs: `backstay serve` acts as etcd, and the API server is
+simulated. It runs in a temporary directory on the host's network, so that a browser can reach the console. A connection
+filter (`fence`) prevents the demo from contacting other servers.
 """
 
 import json
@@ -170,7 +170,7 @@ def command_of(line: str) -> list[str]:
 @contextmanager
 def sample_cluster(etcd: str | None = None) -> Iterator[SampleCluster]:
     """Start the sample cluster, and remove its processes and files when the context exits. `etcd` is the binary to use
-    for the restore test. Raises `LabFailed` if startup fails.
+    for the restore test. Raises `LabFailed` or `TimeoutError` if startup fails.
     """
     with tempfile.TemporaryDirectory(prefix="backstay-demo-") as directory:
         lab_dir = LabDirectory(Path(directory).resolve())

@@ -54,7 +54,7 @@ class Proof:
 
 
 class Bench:
-    """A lab that has been started for a test. Use `run` to execute commands in its shell."""
+    """A lab that has been started for a test or the quiz. Use `run` to execute commands in its shell."""
 
     def __init__(self, practice: Practice, current: Current) -> None:
         self.practice = practice

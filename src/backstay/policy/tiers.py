@@ -107,9 +107,8 @@ class Tier:
         if thinning is None:
             return retention_of(self.every, self.keep, self.archived_for, self.zone)
         # Choose how long every backup is kept before thinning starts. This period is shortened if a rule such as
-        # `1h:2d` would otherwise have no effect. If there are only count-based rules, it is one day, because such rules
-        # do not promise to keep every recent backup. In either case, it is at least as long as the change archive's
-        # retention period.
+        # `1h:2d` ends earlier. If there are only count-based rules, it is one day, because such rules do not promise to
+        # keep every recent backup. In either case, it is at least as long as the change archive's retention period.
         youngest = (
             min([EVERY_POINT_WITHIN, *(rule.within.length for rule in thinning.rules)]) if thinning.rules else DAY
         )

@@ -1,7 +1,6 @@
 """The repository format, which stores many backups compactly as immutable, encrypted data files ("runs") and signed
 manifests that list them.
 
-The specification is docs/formats/repository.md. This package treats key-value records and bucket entries as opaque
-bytes and does not depend on bbolt or Kubernetes. `points.writer` creates a backup, `points.reader` reads one and
+The specification is docs/formats/repository.md. `points.writer` creates a backup, `points.reader` reads one and
 `lineage.catalogue` lists them.
 """

@@ -14,7 +14,7 @@ from backstay.text.values import duration_seconds as duration_seconds
 lazy from backstay.text.go_syntax import FALSE_WORDS, TRUE_WORDS
 
 Flags = Mapping[str, tuple[str, ...]]
-"""A mapping from `ConnectionSettings` field names to the values given for the corresponding flag, in order."""
+"""A mapping from option names, such as `dial_timeout`, to the values given for the corresponding flag, in order."""
 
 PREFIXES = ("BACKSTAY_", "ETCDCTL_")
 

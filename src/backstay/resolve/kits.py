@@ -65,10 +65,11 @@ class Kits:
         self.given = [read_kit_file(file) for file in files]
 
     def of(self, repository: Repository, name: str = "") -> KitFile:
-        """Return the recovery kit whose root key is valid for `repository`. Raises `SigningKeyInvalid`.
+        """Return the recovery kit for `repository`. Raises `SigningKeyInvalid` if no kit contains a valid root key for
+        it.
 
-        If the repository's `name` from backstay.toml is given, the directories of the given files are also searched for
-        its kit.
+        If `name` (the repository's name in backstay.toml) is set, also look for a kit with that name next to the
+        supplied kit files.
         """
         lasting = [kit.path for kit in self.given if name and is_lasting(str(kit.path))]
         kits = [*self.given, *readable_kits(path.parent / kit_file_name(name) for path in lasting)]

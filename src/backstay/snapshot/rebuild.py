@@ -49,8 +49,8 @@ def rebuild(database: Database, feed: HashFeed, progress: Progress | None = None
 
 
 class _Reader:
-    """A sink that decodes each page that the builder produces instead of writing it to a file. The last page holds no
-    records: it is the root bucket's leaf, which contains the name of the rebuilt bucket.
+    """A sink that decodes each page that the builder produces instead of writing it to a file. The last page is the
+    root bucket's leaf, which contains the name of the rebuilt bucket.
     """
 
     def __init__(self, checksum: int, feed: HashFeed | None, progress: Progress, page_size: int) -> None:

@@ -53,7 +53,7 @@ class AccessRules:
     roles: dict[str, Role] = field(default_factory=dict)
     unhashed: list[str] = field(default_factory=list)
     """Users whose password appears in plaintext in an etcd 3.4 WAL. Plaintext passwords are not stored, so these users
-    cannot log in.
+    cannot log in until their passwords are hashed.
     """
 
 

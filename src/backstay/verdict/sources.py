@@ -34,8 +34,8 @@ def best_sources(state: ClusterState) -> list[Source]:
 
 
 def unread_sources(state: ClusterState, best: Sequence[Source]) -> list[Source]:
-    """Return the encrypted sources that cannot be read without a private key, but may have better data than the best
-    readable sources (`best`). Sources on the same host as the first readable source are listed first.
+    """Return the encrypted sources that need a private key and may contain data that the readable sources in `best`
+    lack. Sources on the same host as `best[0]` come first.
     """
     first = next(iter(best), None)
     unread = [source for source in state.sources if source.state is None and source.is_locked]

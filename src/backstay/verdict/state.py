@@ -27,7 +27,7 @@ class Status(Enum):
     RUNS = "does not serve"
     STOPPED = "down"
     SILENT = "does not answer"
-    """Neither the member's ports nor its host are reachable."""
+    """The member does not respond on its ports, and its host has not been examined."""
 
 
 class Data(Enum):
@@ -273,7 +273,9 @@ class ClusterState:
         return next((source for source in found if source.is_own and source.state is not None), None)
 
     def is_empty(self, member: MemberState) -> bool:
-        """Check whether `member` is known to contain no user keys."""
+        """Check whether `member` is known to contain no user keys, or only a freshly installed cluster that has
+        replaced an earlier one.
+        """
         data = self.data_of(member)
         if member.data is Data.NONE:
             return True

@@ -166,7 +166,7 @@ def hash_of(repository: Repository, at: str, revision: int, compact: int, versio
 
 
 def archived(repository: Repository) -> int:
-    """Return the latest revision that can be restored, or 0 if there is none."""
+    """Return the latest revision that can be restored from the change archive, or 0 if there is none."""
     points = read_catalogue(repository).points
     return max((window.end for window in Timeline(repository, points).windows), default=0)
 

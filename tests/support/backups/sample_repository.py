@@ -1,7 +1,8 @@
 """An in-memory model of an etcd cluster and a sample repository, for testing what backups store and restore.
 
     cluster = Cluster(); cluster.put(b"a", b"1"); cluster.compact(2)
-    repo = SampleRepository(); point = repo.back_up(cluster); repo.elements(point) == cluster.elements()
+    repo = SampleRepository(); point = repo.back_up(cluster)
+    repo.elements(point.manifest) == list(cluster.elements())
 
 `Cluster` is based only on etcd's semantics and is independent of the repository format. It implements `RecordSource`.
 """

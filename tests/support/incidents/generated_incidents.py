@@ -381,7 +381,7 @@ FAULTS = {
     "40-start-pending": Fault("unit-type", _make_unit_wait_for_fork, setups=("unit",)),
 }
 _DRAWN_APART = ("40-start-pending",)
-"""Faults that `generate` skips, because adding them would change its existing test cases. Only `generate_with` uses them."""
+"""Faults that `generate` skips, because adding them would change its existing test cases. Use `generate_with` for them."""
 
 
 # --- Faults that make a probe fail ----------------------------------------------------------------------------------

@@ -38,7 +38,7 @@ _COMMAND = re.compile(
 )
 _NO_ADVICE = re.compile(r"backstay (run|archive)$|recipient test")
 """Matches commands in backstay's output that do not fix a problem: long-running commands, and `recipient test`, which
-`status` always recommends.
+`status` suggests even if nothing is wrong.
 """
 _SECTION = "[clusters.etcd]\n"
 _SETTING = re.compile(r"`?(keys_elsewhere = true)")

@@ -59,7 +59,7 @@ impl Call {
 pub(super) enum RequestState {
     /// The call's single request message is still being received, or the call has been postponed (see `backpressure`).
     Incomplete(CallStart, Deframer),
-    /// The request has been fully received. If Python may defer its response, this variant holds the call ID.
+    /// The request has been fully received. Holds the call ID if Python is allowed to respond later.
     Complete(Option<u64>),
     /// The call is a stream on which the client may send multiple messages.
     Stream(Arc<Stream>, Deframer),

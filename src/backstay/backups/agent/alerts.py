@@ -53,7 +53,7 @@ class Topic:
     grace_period: timedelta = timedelta(0)
     left_to_others: timedelta = timedelta(0)
     """How long this host holds back an alert when another host reports that it has already sent the same alert. The
-    time is limited because the other host's report may be false.
+    time is usually limited because the other host's report may be false.
     """
 
 

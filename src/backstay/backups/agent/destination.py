@@ -38,7 +38,7 @@ class Stored:
     note: str = ""
     findings: tuple[Finding, ...] = ()
     needs_check: bool = False
-    """Whether corruption has been reported at the destination."""
+    """Whether the destination must be checked now, because corruption has been reported or backups have disappeared."""
     is_break: bool = False
     """Whether this backup revealed that etcd's revision history does not continue from the previous backup (a history
     break). Earlier breaks that are still unresolved appear only in `findings`.
@@ -78,7 +78,7 @@ class ExtraBackup:
 
 @dataclass(frozen=True, slots=True)
 class Verified:
-    """A successful verification: the backup, the level reached, the time, the software used and the duration."""
+    """The result of a verification: the backup, the level reached, the time, the software used and the duration."""
 
     point: str
     level: str
@@ -109,7 +109,9 @@ class CheckResult:
     marked_since: int = 0
     """The number of backups that were marked for deletion under the retention policy since the previous check."""
     recalled: int = 0
-    """The number of backups that this host had marked for deletion and has now unmarked because the retention policy changed."""
+    """The number of backups that were marked for deletion and that this host has now unmarked because the retention
+    policy changed.
+    """
     drilled_elsewhere: Verified | None = None
     """The result of the last restore test, if that test passed and used a backup taken by another host."""
     left_to_drill: str = ""
@@ -234,7 +236,7 @@ class CopyState:
     unknown, so it does not count as the newest backup.
     """
     left_behind: tuple[tuple[str, str], ...]
-    """The ID of each backup that cannot expire because the host that took it no longer exists, with an explanatory message."""
+    """The ID of each backup that cannot expire because no later backup was compared with it, with an explanatory message."""
     silence: Silence | None
     """The cluster's alert silence, which may have expired."""
     recent: tuple[Entry, ...]
@@ -249,7 +251,7 @@ class CopyState:
 
 @dataclass(frozen=True, slots=True)
 class MaintenanceResult:
-    """The result of maintenance on one destination: backups verified, data files merged and backups deleted."""
+    """The result of maintenance on one destination: backups verified, data files merged and files deleted."""
 
     check: CheckResult
     merged: int

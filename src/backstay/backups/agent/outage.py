@@ -11,8 +11,8 @@ from backstay.durable.state_directory import StateDirectory
 from backstay.runtime.clock import boot_id
 
 RUNS_BEFORE_ALERT = 3
-"""The number of consecutive runs that must detect an outage before an alert is sent. An etcd restart, for example
-during an upgrade, completes before the third run.
+"""The number of consecutive runs that must normally detect an outage before an alert is sent. An etcd restart, for
+example during an upgrade, completes before the third run.
 """
 
 

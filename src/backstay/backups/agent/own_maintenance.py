@@ -1,5 +1,5 @@
 """Maintenance that the agent performs itself when `maintain = true`. It works even though the agent cannot decrypt
-backups from previous days (decision 0063).
+older backups (decision 0063).
 
 1. Once a day, on one host, restore the new backup and start a real etcd from it.
 2. Mark expired backups for deletion, if this step had to wait for the restore test. The test also verifies the new

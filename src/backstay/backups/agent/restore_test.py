@@ -1,7 +1,7 @@
 """Test a backup and restore in a temporary repository, for `run --test` when no drill is performed.
 
-An agent has no private key and cannot read its own repositories, so the temporary repository uses newly generated keys.
-It is deleted together with the snapshot.
+An agent has no private key, so the temporary repository uses newly generated keys. It is deleted together with the
+snapshot.
 """
 
 import random

@@ -36,7 +36,7 @@ from backstay.telemetry import Progress
 _log = logging.getLogger(__name__)
 HEAD_LEVEL = "intact"
 """How thoroughly the newest backup must be verified before older backups are marked for deletion. A backup host has no
-private key, so this is the highest verification level that it can reach.
+private key, so it cannot always reach a higher verification level.
 """
 _BUSY = (errors.LeaseHeld, errors.RetentionChanged)
 """Errors that indicate that another host is applying retention concurrently. The next run retries."""
@@ -70,12 +70,12 @@ def mark(
     """Mark the backups of `cluster` that have expired under `policy` for deletion, and remove the revision history from
     old backups.
 
-    `copied` lists the IDs of the backups that also exist in another repository. If it is given, all other backups are
+    `copied` lists the IDs of the backups that are not waiting to be replicated. If it is given, all other backups are
     left unchanged.
     """
 
-    # This host can decrypt only today's backups, so the retention plan is made without the etcd key counts of older
-    # backups.
+    # A backup host can decrypt only its own recent backups, so it makes the retention plan without the etcd key counts
+    # of older backups.
     plan = make_plan(
         repository,
         catalogue,

@@ -74,7 +74,7 @@ class CopyStatus:
     state: CopyState | None
     failure: errors.BackstayError | None = None
     attempts: FailedAttempts | None = None
-    """The recent failed attempts, or None if this host's last run succeeded or the destination has received a backup since."""
+    """The recent failed attempts, or None if none are known or the destination has received a backup since."""
     runs: tuple[Run, ...] = ()
     """This host's recent runs, newest first."""
     archive_problem: str = ""

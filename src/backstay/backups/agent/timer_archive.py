@@ -159,7 +159,7 @@ class TimerArchive:
             yield
         finally:
             is_over.set()
-        # Not reached after an error or signal, which is safe because archive batches are written atomically.
+        # An error or signal skips this join. That is safe because archive batches are written atomically.
         thread.join()
 
     def restart(

@@ -109,8 +109,8 @@ def _last_good(
     """Ensure that deleting the backups in `copies` leaves a usable backup. Return the one that must be kept, or None if
     all of them can be deleted.
 
-    The last readable backup is always kept. The newest backup in `copies` is kept unless a valid later backup will
-    remain. That later backup is verified now, because it may become the only one left.
+    The last readable backup is kept if later ones are unreadable. The newest backup in `copies` is kept unless a valid
+    later backup will remain. That later backup is verified now, because it may become the only one left.
     """
     needed = last_readable({copy.id: copy.assessment for copy in kept if not copy.is_extra})
     for copy in copies:

@@ -50,7 +50,7 @@ class Changes(NamedTuple):
 class Members(Closing):
     """A reader of changes from the members of one cluster. Use it as a context manager to close the connection.
 
-    Members that the state directory `state` lists as inconsistent with the backups are tried last.
+    Members that the state directory `state` lists as inconsistent with their peers are tried last.
     """
 
     def __init__(

@@ -279,7 +279,7 @@ def opened_follower(
     """Open a `Follower`, which continuously archives the changes of `cluster`. The `state` directory must exist.
     `make_backup` is described in `Follower`, and `require_room` in `Sender`.
 
-    `most_bytes` limits the size of the spool, where batches are stored locally before upload. `options` may be an open
+    `most_bytes` limits the total size of the batches that are waiting to be uploaded. `options` may be an open
     `Members` reader instead of connection options. In that case, its watch stays open after the follower is closed.
 
     Raises `RunAtWork` if another process on this host is archiving the cluster to this repository. State directory

@@ -5,9 +5,9 @@
     STATE/<repository>/archive-<cluster>/epoch-<id>   the keys that decrypt them
     STATE/<repository>/archive-<cluster>/trust-<id>   the number of the trust document under which each key was created
 
-The next backup needs the records in these batches, but this host cannot read them back from an encrypted repository, so
-they are kept here until that backup exists. The state directory is readable only by its owner. Each day has its own
-key, and once that key is deleted, the day's batches in this directory can no longer be decrypted.
+The next backup needs the records in these batches, but this host cannot always read them back from an encrypted
+repository, so they are kept here until that backup exists. The state directory is readable only by its owner. Once a
+key is deleted, the batches in this directory that use it can no longer be decrypted.
 
 Batches are ordered by their metadata, never by timestamps.
 """

@@ -27,8 +27,8 @@ def findings_of(assessment: Assessment, subject: str) -> tuple[Finding, ...]:
 
 
 def describe(assessment: Assessment, secrets: int = 0) -> str:
-    """Describe the assessment as a short phrase, such as "readable and current at backup time". `secrets` is the number
-    of decrypted Secrets, if known.
+    """Describe the assessment as a short phrase, such as "verified; includes certificates and configuration". `secrets`
+    is the number of decrypted Secrets, if known.
     """
     if set(assessment) == {Answer.UNKNOWN}:
         return "keys and certificates not checked"

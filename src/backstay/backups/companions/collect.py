@@ -43,8 +43,8 @@ def collect(root: Path, wanted: Sequence[str], recipients: Sequence[str]) -> tup
 def collect_available(
     root: Path, wanted: Sequence[str], recipients: Sequence[str]
 ) -> tuple[CompanionSet | None, tuple[Finding, ...]]:
-    """Read the control-plane files for a scheduled backup. Unlike `collect`, this reports problems as findings and
-    returns the files that could be read.
+    """Read the control-plane files for a backup. Unlike `collect`, this reports problems as findings and returns the
+    files that could be read.
 
     The set of files is None if no file could be read, or if the files exceed the size or count limit.
     """

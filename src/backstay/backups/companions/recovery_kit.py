@@ -41,8 +41,8 @@ PROVEN_WITHIN = timedelta(days=180)
 
 @dataclass(frozen=True, slots=True)
 class Kit:
-    """The information used to check whether a cluster's newest backup can be restored. A field is None if it could not
-    be checked, and `companions` is also None if the backup has no control-plane files.
+    """The information used to check whether a backup can be restored. A field is None if it could not be checked, and
+    `companions` is also None if the backup has no control-plane files.
     """
 
     point: Manifest

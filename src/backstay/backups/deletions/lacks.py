@@ -1,6 +1,4 @@
-"""Warn when a restore point is missing objects because of deletions that this host knows about. Used by every command
-that reads data from a restore point.
-"""
+"""Warn when a restore point is missing objects because of deletions that this host knows about."""
 
 from collections.abc import Iterator, Sequence
 

@@ -73,7 +73,7 @@ class Deletion:
     from the log.
     """
     was_backed_up: bool = False
-    """Whether this namespace or CRD was contained in a scheduled or manual backup. If not, no notification is sent
+    """Whether this namespace or CRD was included in any scheduled or manual backup. If not, no notification is sent
     about its deletion.
     """
     contents: Contents | None = None

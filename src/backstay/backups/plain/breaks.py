@@ -50,7 +50,7 @@ class SavedState:
     max_key_loss: float
     endpoint: str = ""
     counts_elsewhere: CountsSince = lambda _: ()
-    """A function that yields the key counts recorded by the cluster's repositories after a given time."""
+    """A function that yields the key counts recorded by the cluster's other destinations after a given time."""
 
 
 class StoredFile(NamedTuple):

@@ -1,5 +1,4 @@
-"""Verify a backup to the `drilled` level by restoring it, starting a real etcd on the data and checking etcd's
-responses.
+"""Test a backup by restoring it, starting a real etcd on the data and checking etcd's responses.
 
 Used by `backstay verify --level drilled`. The backup is restored directly into the drill's data directory (see
 `drill`).

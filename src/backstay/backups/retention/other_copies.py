@@ -1,5 +1,5 @@
-"""Find the backups that also exist in another repository. If replication is required, only these backups may be deleted
-from this repository.
+"""Find the backups that also exist in another repository. If replication is required, the remaining backups normally
+cannot be deleted from this repository (see `held_elsewhere`).
 
 In a replica, backups keep their IDs and are matched by ID. A host can also back up to several repositories at once,
 which gives the same snapshot a different ID in each. Such backups are matched by their cluster and time.

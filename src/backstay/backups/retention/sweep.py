@@ -17,7 +17,7 @@ On a replica, a prune does not commit. It deletes only expired archive batches a
 original repository.
 
 A prune can be interrupted safely: the remaining backups are not affected, and the next prune deletes the rest of the
-listed objects. A backup is recorded as deleted only after its files have been deleted.
+listed objects. The audit log records a backup as deleted only after its files have been deleted.
 
 Locked objects are kept and listed in the result, which is not an error. If the storage refuses to delete an object that
 is not locked, this is reported as a finding.

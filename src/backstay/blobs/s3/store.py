@@ -237,7 +237,9 @@ def _bucket(options: S3Options, relay: str, *, retries: int) -> S3Store:
 
 
 def _credential_provider(credentials: AwsCredentials) -> Callable[[], S3Credential]:
-    """Return a callback that provides the current credentials of an IAM role. obstore calls it again when they expire."""
+    """Return a callback that provides the credentials that botocore finds, for example in a profile or an IAM role.
+    obstore calls it again when they expire.
+    """
 
     def current_credential() -> S3Credential:
         found = credentials.current()

@@ -183,7 +183,7 @@ def _read_holds(
     copies: AllCopies, is_wanted: Callable[[Hold], bool], *, with_backups: bool = True
 ) -> tuple[list[Backup], list[SharedHold]]:
     """Return the backups, together with the holds selected by `is_wanted`. Unlike `AllCopies.backups`, this does not
-    fail if a repository's list of backups is corrupt.
+    skip a repository whose list of backups is corrupt.
     """
     read = copies.read(lambda place: (place.copies() if with_backups else [], place.holds()))
     backups = copies.match(listed for listed, _ in read.values())

@@ -191,7 +191,8 @@ def chosen_files(config: str) -> list[Path]:
     """
     directory = Path(config)
     if config and file_status.is_file(directory):
-        # Avoid `chosen_file` here because it needs click's context, which is not available in other threads.
+        # Avoid `chosen_file` here because it gets the environment from click's context, which is not available in other
+        # threads.
         return [directory]
     if not config or not file_status.is_dir(directory):
         return [chosen_file(config)]

@@ -144,10 +144,10 @@ def findings_text(findings: Sequence[Finding], explained: Collection[str]) -> st
 
 
 def link_lines(links: Sequence[LinkState], text: str) -> Iterator[str]:
-    """Yield a line for each failing layer on the request path from kubectl down to etcd's host. Only the lowest
-    `_MOST_LINKS` failing layers are shown.
+    """Yield a line for each failing layer between kubectl and etcd's host, up to `_MOST_LINKS` lines. The layers
+    closest to the host take priority.
 
-    If a single layer is failing and `text` already describes that failure, the line is omitted.
+    Nothing is yielded if the only failure is already described in `text`.
     """
     broken = [one for one in links if one.state is State.BROKEN][-_MOST_LINKS:]
     if len(broken) == 1 and text and (broken[0].fact in text or broken[0].fact.endswith(text)):

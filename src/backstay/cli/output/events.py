@@ -1,4 +1,4 @@
-"""Formats an event for `status`, `run` and `doctor`: what happened, where the data is preserved and two suggested commands."""
+"""Formats an event for `status` and `run`: what happened, where the data is preserved and two suggested commands."""
 
 from datetime import datetime
 

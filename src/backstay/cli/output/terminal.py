@@ -2,8 +2,8 @@
 severity labels.
 
 All output passes through `escape` before colours are added, including results (`result.py`), messages (`reporter.py`)
-and long lists (`Printed`, `painted`). Data formats are written unchanged to files and pipes. `ctl` does not use this
-module because its output must match etcdctl's.
+and long lists (`Printed`, `painted`). Data formats are written unchanged to files and pipes. `ctl` does not escape its
+stdout because that output must match etcdctl's.
 """
 
 import re

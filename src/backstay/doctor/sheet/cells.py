@@ -76,7 +76,7 @@ class FactSheet:
 
 
 class CellDraft:
-    """A builder for the text of one cell. Unusual phrases come first so that they are not cut off on a small screen."""
+    """Builds the text of one table cell. Abnormal values come first so that they are not cut off on a small screen."""
 
     def __init__(self) -> None:
         self._unusual: list[str] = []

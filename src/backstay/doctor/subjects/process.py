@@ -216,7 +216,7 @@ def _accept_notice(facts: Facts) -> tuple[str, ...]:
 
 
 def _architecture(facts: Facts) -> tuple[str, ...]:
-    """Return the unit setting for `ETCD_UNSUPPORTED_ARCH`, whose value must be Go's name for the CPU architecture."""
+    """Return the systemd `Environment=` line that sets `ETCD_UNSUPPORTED_ARCH` to Go's name for the CPU architecture."""
     name = "arm" if facts.machine.startswith("arm") else "386" if facts.machine.endswith("86") else facts.machine
     return (f"Environment=ETCD_UNSUPPORTED_ARCH={name}",)
 

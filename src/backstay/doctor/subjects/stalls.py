@@ -65,7 +65,7 @@ REMEDIES = {
     Sign.OPEN_FILES: "etcd stops accepting connections when it approaches its open file limit. Restart the client that has too "
     "many open connections, or increase the limit (LimitNOFILE=)",
 }
-"""Remedies for symptoms that apply regardless of the cause."""
+"""Remedies for symptoms whose cause is unknown."""
 
 
 @check("stalls", "stalls, elections and crashes of a running etcd")

@@ -28,8 +28,8 @@ _SPACING_SECONDS = 240
 _CATCH_UP_CHANGES = 500
 """The minimum number of changes in one sampling period that suggests that continuous archiving had to catch up.
 
-When archiving falls far behind, it downloads a snapshot. This threshold is half of the backlog that triggers the
-download, because the backlog can be spread over two periods.
+When archiving falls far behind, it downloads a snapshot. This threshold is half of the smallest backlog that can
+trigger the download, because the backlog can be spread over two periods.
 """
 _BACKUP_LEAD_SECONDS = 30
 """The maximum delay between a backup's recorded start time and its snapshot request."""

@@ -40,7 +40,7 @@ PHRASES = {
     EventKind.DEFRAGMENTATION: ("finished defragmenting",),
     EventKind.SNAPSHOT: ("sending database snapshot to client",),
 }
-"""The log phrases that identify each type of event. `backstay explain` recognises the same phrases."""
+"""The log phrases that identify each type of event. `backstay explain` also uses some of them."""
 SETTLING_SECONDS = 5
 """The time that members need to connect to each other after startup."""
 

@@ -81,8 +81,8 @@ class AsyncWatcher(AsyncIterator[WatchBatch]):
         raise StopAsyncIteration
 
     async def request_progress(self) -> None:
-        """Request a progress notification, which arrives as an empty batch. etcd sends it only after the watch has
-        caught up.
+        """Request a progress notification, which arrives as an empty batch. Recent etcd versions send it only after the
+        watch has caught up.
 
         This does nothing before iteration has started, because no stream is open yet.
         """

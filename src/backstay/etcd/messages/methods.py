@@ -1,6 +1,6 @@
 """The table of etcd's RPC methods: path, message types, timeout and whether a call can be retried.
 
-A method is marked `repeatable` if etcd's own client retries it. If an endpoint is unavailable, such a call is retried
+A method is marked `repeatable` only if it can safely be retried. If an endpoint is unavailable, such a call is retried
 on another endpoint, as are some lease grants (see `may_repeat`). Any other call is retried only if the first attempt is
 known not to have been sent.
 

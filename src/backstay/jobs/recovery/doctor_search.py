@@ -191,8 +191,8 @@ def _reach(connection: ConnectionSettings, discovery: EtcdHost, host: Host, envi
 def _examined(
     discovery: EtcdHost, connection: ConnectionSettings, options: ConnectionOptions | None, host: Host
 ) -> tuple[Installation | None, tuple[str, ...]]:
-    """Return the etcd installation that `doctor` examines and all of its addresses. If etcd runs elsewhere, the
-    installation is None, but the addresses are still returned because this host may back up that etcd.
+    """Return the etcd installation that `doctor` examines, and the client URLs to check. The installation is None if
+    etcd runs on another host. The URLs are returned even then, because this host may hold backups of that etcd.
     """
     if etcd := discovery.chosen or unmanaged_etcd(discovery, options, host):
         return etcd, etcd.client_urls

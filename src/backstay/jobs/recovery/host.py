@@ -130,8 +130,8 @@ class RecoveryHost:
         """Return the cluster's state as seen from this host, or None if the host has no etcd member.
 
         This normally also looks for the members listed in the host's last backups, and compares the members' hashes.
-        Both checks are skipped if `is_recovered` is true, because the host has just performed them while joining the
-        cluster.
+        Both checks are skipped right after a recovery (`is_recovered`), because a host that has joined the cluster has
+        just performed them.
         """
         if (etcd := self.discover().chosen) is None or etcd.data_dir is None:
             return None

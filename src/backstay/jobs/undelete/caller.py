@@ -21,7 +21,7 @@ class PhaseReporter(Reporter, Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Caller:
-    """The context of one invocation of `kube lost` or `kube restore`."""
+    """The context of one invocation of a command such as `kube lost` or `kube restore`."""
 
     reporter: PhaseReporter
     clock: Clock

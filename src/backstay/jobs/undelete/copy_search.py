@@ -69,7 +69,7 @@ def search_copies(copies: Sequence[Copy], search: Callable[[Copy], StateChoice])
 
 
 def is_certain(choice: StateChoice) -> bool:
-    """Check whether the other repositories can be skipped. They cannot offer a better restore point if this repository
+    """Check whether the result is certain. No other repository can offer a better restore point if this repository
     contains every change from the chosen restore point to the present.
     """
     if choice.likely.gap is not None:

@@ -97,7 +97,7 @@ class RestoreJob:
         self._reminder = opened.enter_context(ExitStack())
         self.whole: Planned | None = None
         """An alternative plan that restores everything lost in the incident. It is offered only in interactive mode,
-        and only if some of the objects that the user selected still need to be restored.
+        and only if it does more than restore the selected objects.
         """
         self.undo_command = ""
         """The command that undoes this restore by bringing back the objects that it replaced or deleted."""

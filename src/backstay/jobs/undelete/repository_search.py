@@ -87,9 +87,7 @@ class StateSearch:
         self._ends: WeakKeyDictionary[Losses, State] = WeakKeyDictionary()
         self._starts: WeakKeyDictionary[Losses, Revision] = WeakKeyDictionary()
         self._sought: Collection[bytes] = ()
-        """The etcd keys for which earlier deletions and edits still need to be found. This is set once the most recent
-        incident has been found.
-        """
+        """The etcd keys to search for in earlier deletions and edits. Set after the most recent incident has been identified."""
 
     def newest(self) -> WholeState:
         """Return the repository's newest restore point. Where possible, the extra (unscheduled) backups at the end of

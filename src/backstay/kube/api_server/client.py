@@ -36,7 +36,7 @@ _ESCAPED_BY_GO = re.compile("[<>&\u2028\u2029\ud800-\udfff]")
 
 
 class TypeUnavailable(errors.ApiUnreachable):
-    """The API server is running but returned an error for a read request. `why` contains the server's message.
+    """The API server is running but returned an error for a request. `why` contains the server's message.
 
     The failure only affects the requested resource type, for example because its conversion webhook or aggregated API
     server is unavailable.

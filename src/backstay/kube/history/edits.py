@@ -61,7 +61,7 @@ def is_edited_since_creation(obj: JsonObject) -> bool:
 
 
 def last_write(obj: JsonObject | None) -> str:
-    """Return the RFC 3339 time of the last write recorded in `managedFields`, or an empty string if there is none."""
+    """Return the RFC 3339 time of the last non-status write recorded in `managedFields`, or an empty string if there is none."""
     return max((time for _, _, time in _writes(obj)), default="")
 
 

@@ -61,8 +61,8 @@ def drawn(sections: Iterable[Section], options: Options, context: Context, arran
     """
     with_namespace = is_later = False
     for section in sections:
-        # Once a namespaced kind has been printed, keep the namespace column in all later sections, even where it is
-        # empty. `kubectl` does the same.
+        # After a namespaced kind, keep the namespace column in all later sections, even where it is empty. `kubectl`
+        # does the same.
         with_namespace = with_namespace or (options.with_namespace and section.namespaced)
         items = iter(section.items)
         first = next(items, None)

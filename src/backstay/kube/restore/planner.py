@@ -176,7 +176,7 @@ class Planner:
         return plan
 
     def judge(self, step: Step, living: JsonObject) -> Verdict:
-        """Decide which action to take for an object that was created after the plan was made."""
+        """Decide which action to take for the step's object, given its live version (`living`)."""
         if not self._is_authored(step, living):
             return Verdict(Action.KEEP)
         return self._verdict(step, living)

@@ -61,8 +61,8 @@ class ResultCheck:
     def remarks(self, plan: Plan) -> Iterator[errors.BackstayError]:
         """Yield the remaining differences from the backup that are probably intentional.
 
-        In interactive use, they are shown as notices. In non-interactive use, they are reported as `RestoreConflict`
-        errors.
+        They are shown as notices or warnings. In a non-interactive run with machine-readable output, the first one is
+        raised as an error instead.
         """
         if bindings := plan.revoked_bindings:
             yield errors.RestoreConflict(

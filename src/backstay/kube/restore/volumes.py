@@ -1,5 +1,4 @@
-"""Determine which PVCs can get their original disks in the target cluster, and build the patches that release their
-PersistentVolumes.
+"""Determine which PVCs can get their original disks in the target cluster.
 
 A volume with the `Retain` policy outlives its PVC. It stays `Released` until the deleted PVC's UID is removed from its
 `claimRef`, after which a new PVC with the same name can bind to it. With the `Delete` policy, the storage backend

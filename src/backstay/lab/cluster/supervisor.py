@@ -3,10 +3,10 @@
     python -m backstay.lab.cluster.supervisor DIRECTORY [owned] [inside]
 
 The supervisor creates the lab's Linux namespaces if the kernel permits it, mounts the size-limited disk and runs the
-kubelets. `inside` means that it is already running in the namespaces. It exits at the configured time limit or on
-SIGTERM. With `owned`, it also exits when the terminal that holds its standard input is closed. If the supervisor is
-killed, a guard process cleans up (see `process_marks`). The supervisor does not depend on etcd or the grader, so errors
-in either cannot stop it.
+kubelets. `inside` means that it does not create new namespaces. It exits at the configured time limit or on SIGTERM.
+With `owned`, it also exits when the process that holds its standard input exits. If the supervisor is killed, a guard
+process cleans up (see `process_marks`). The supervisor does not depend on etcd or the grader, so errors in either
+cannot stop it.
 """
 
 import contextlib

@@ -2,9 +2,9 @@
 
 `__main__` enables the filter when `backstay` runs in a lab, and `tools/launcher.py` performs the same check before it
 starts etcdctl. If the lab has its own network namespace, other servers are unreachable anyway (see `linux_namespaces`).
-This module depends only on the standard library.
+This module does not need third-party packages.
 
-    lab.json in the lab's directory:  {"ports": {"client": 41233, ...}, ...}
+    lab.json in the lab's directory:  {"ports": {"client": 21233, ...}, ...}
 """
 
 import errno

@@ -11,7 +11,7 @@ from pathlib import Path
 @dataclass(frozen=True, slots=True)
 class Question:
     """A quiz question about a `section` of the course. If `fact` is set, `command` is the command that displays the
-    correct answer.
+    correct answer or makes the requested change.
     """
 
     number: int

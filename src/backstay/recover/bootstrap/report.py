@@ -1,6 +1,6 @@
 """The reports for a completed recovery and for a rollback. The JSON output has the same fields.
 
-All durations are measured, not estimated.
+The durations of the recovery and its steps are measured, not estimated.
 """
 
 from collections.abc import Mapping

@@ -1,7 +1,7 @@
 """The steps that bootstrap a cluster on this host, as run by `recovery`.
 
-Each step can be repeated after an interruption, and `undo` rolls back all steps from any state. Steps modify the host
-only through `control_plane`, and their results are written to the journal for later steps.
+Each step can be repeated after an interruption, and `undo` rolls back all steps from any state. Steps stop and start
+components through `control_plane`, and their results are written to the journal for later steps.
 """
 
 from collections.abc import Mapping

@@ -54,7 +54,7 @@ def prove_in_quarantine(work: Work[RecoverPlan], program: EtcdProgram, predictio
     compared with the expected results in `prediction`.
 
     Raises `EtcdDoesNotStart`, `RecoveryUnproven` or a file system error. The copy is always removed. If this process is
-    killed, the next recovery removes the copy.
+    killed, resuming or rolling back the recovery removes the copy.
     """
     plan = work.plan
     log_path = work.journal.path.with_name("quarantine.log")

@@ -2,7 +2,7 @@
 restarting.
 
 A failed check blocks the recovery. An inconclusive check only adds a warning to the plan, except that an unresponsive
-systemd also blocks the recovery.
+supervisor (systemd or Docker) also blocks the recovery.
 
 The operator can proceed anyway with `--skip-preflight`, because a check can be wrong and a recovery may be the only
 option. Problems that put the data at risk cannot be skipped.

@@ -50,8 +50,8 @@ class Inventory:
     """
 
     def has_settled(self, before_deletion: KnownState) -> bool:
-        """Check whether this host's backups show that a deletion has been accepted and does not need to be undone.
-        `before_deletion` is the data as it was before that deletion.
+        """Check whether a deletion was acknowledged on this host and therefore should not be undone. `before_deletion`
+        is the state of the data before the deletion.
         """
         first, last = self.settled_revisions
         own = (source.state for source in self.sources if source.is_own and source.state is not None)
@@ -93,8 +93,8 @@ def sources_of(comparison: SourceComparison, candidates: Sequence[Candidate], ho
 
 
 def known_sources(comparison: SourceComparison) -> tuple[Source, ...]:
-    """Return the recovery sources that have already been compared: the local member's data and the cluster's other
-    sources. This does not read any further sources.
+    """Return the recovery sources for this cluster that have already been compared, including the local member's data.
+    No further data is read.
     """
     usable = (one for one in comparison.states if comparison.is_own(one) or one not in comparison.left_out)
     return tuple(_source(comparison, one, host=HERE) for one in usable)

@@ -373,7 +373,7 @@ class Driver:
 
         for group in earlier:
             stop(group)
-        self._begin_outage()  # For a StatefulSet, this stops all remaining pods in the order that Kubernetes chooses.
+        self._begin_outage()  # For a StatefulSet, this stops all remaining pods at once.
         stop(last)
         return votes
 

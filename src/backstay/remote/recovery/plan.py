@@ -106,8 +106,8 @@ class ClusterPlan:
     this field.
     """
     keeps_served_data: bool = False
-    """Whether the member that creates the new cluster was serving requests when the plan was made. This is recorded
-    because it cannot be determined once the member has been stopped.
+    """Whether the member that creates the new cluster was serving requests in a multi-member cluster when the plan was
+    made. This is recorded because it cannot be determined once the member has been stopped.
 
     If it was, a recovery from that member's data directory keeps exactly the data that clients could read from it.
     """

@@ -403,9 +403,10 @@ class Planner:
         return founder, preview
 
     def _find_founder(self, places: Sequence[str], wanted: SourceOptions) -> tuple[str, Preview]:
-        """Select the host that will bootstrap the recovered cluster, which is the first host that has the most recent
-        version of the source. The operator's secrets are sent to a host only if no host can read the source without
-        them.
+        """Select the host that will bootstrap the recovered cluster. If the hosts found different backups, choose the
+        host with the newest one.
+
+        The hosts first try to read the source on their own. The operator's secrets are sent only if they all fail.
         """
         answers = self._hosts.attempt(partial(self._preview, wanted=wanted), places)
         previews = {name: answer for name, answer in answers.items() if not isinstance(answer, BackstayError)}

@@ -1,7 +1,7 @@
 """The change archive, which stores every revision between two backups for point-in-time recovery
 (docs/formats/repository.md, section 11).
 
-    timeline    what a repository can restore and where the gaps are; used by every command
+    timeline    what a repository can restore and where the gaps are; the main entry point
     batches     data files of class `log`, each with a few seconds of records and signed metadata
     notes       the signed metadata in each batch
     index       finds the batches that follow a backup by their names

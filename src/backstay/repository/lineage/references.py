@@ -130,7 +130,7 @@ class _Repeated:
 
 _BETWEEN = b"},{"
 _CHANGING = 3
-"""The number of entries at the end of a manifest's file list that change with each backup. They refer to the change
+"""The number of entries at the end of a manifest's file list that can change with each backup. They refer to the change
 archive's metadata, etcd's metadata buckets and the control-plane files.
 """
 _STATES, _HISTORIES = _Repeated(), _Repeated()

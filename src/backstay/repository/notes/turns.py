@@ -51,7 +51,7 @@ class Heartbeat:
 
 @dataclass(frozen=True, slots=True)
 class Claim:
-    """A record that a host started a backup at `time`."""
+    """A record that a host claimed a task, such as a backup, at `time`."""
 
     time: datetime
     host: str

@@ -20,7 +20,7 @@ from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.repository import Repository
 
 _RECENT = timedelta(days=3)
-"""How far back from the newest backup to compare backups. Each host takes a backup at least once a day."""
+"""How far back from the newest backup to compare backups. A cluster is normally backed up at least once a day."""
 _FEWEST = 10
 """The minimum number of backups to compare, even if they are older than `_RECENT`."""
 

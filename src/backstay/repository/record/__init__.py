@@ -3,7 +3,7 @@
 
     entries     defines the entry types and their document fields
     segments    stores, merges and reads the signed files
-    events      creates entries for backups, history breaks, recoveries and deletions
+    events      creates entries for backups, history breaks and deletions
 
 Backups do not depend on the audit log, and a failure to write it never fails a command.
 """

@@ -158,7 +158,7 @@ def _note_hashes(
     The manifests do not contain these hashes, so without the note, `verify` and `repair` could not detect a corrupt
     slot.
     """
-    # Discard the cached list of files that were declared lost. These declarations are signed by the root key, so
+    # Discard the cached list of files that were declared lost. These declarations may be signed by the root key, so
     # replacing that key changes which of them are valid.
     repository.losses = None
     proven = [epoch for epoch in epochs(repository) if epoch not in unopened]

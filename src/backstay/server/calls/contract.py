@@ -7,7 +7,7 @@ Three rules make the embedded server linearizable:
 1. The handler processes one batch at a time, and its calls in order. `replies[i]` is the reply to `calls[i]`.
 2. A reply may depend on earlier writes, so the transport sends a batch's replies and stream messages only after the
    entries of that batch and all earlier batches are on disk.
-3. The handler, its tick and posted functions all run on a single thread, the database thread.
+3. The handler, its tick and posted functions run on only one thread at a time, which is called the database thread.
 
 There are two transports. `native/` uses the Rust extension, and `grpcio/` uses the grpcio library for cases that the
 extension does not support.

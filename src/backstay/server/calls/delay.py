@@ -26,8 +26,8 @@ class DelayMeter:
         self._last_tick = now
 
     def seconds(self, now: float) -> float:
-        """Return how long the database thread has recently been stalled, in seconds. This is the total lateness of the
-        recent ticks, plus the time by which the next tick is already overdue.
+        """Return how long the database thread has recently been stalled, in seconds. This is the cumulative delay of
+        the recent ticks, including the next tick if it is already overdue.
         """
         return sum(self._lateness) + self._late_by(now)
 

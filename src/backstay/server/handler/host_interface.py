@@ -59,7 +59,5 @@ class Hosting(Protocol):
         ...
 
     def snapshot(self) -> Callable[[], Snapshot]:
-        """Return a function that builds a snapshot of the current data. The returned function can be slow. Raises
-        `Refused` if the request is rejected.
-        """
+        """Return a function that builds a snapshot of the current data. The returned function can be slow."""
         ...

@@ -7,8 +7,8 @@ The steps are the same as in `store/durable/reencryption.py`:
 * Rewrite the database with the new key.
 * Remove the old key from the metadata.
 
-If a step fails, all values remain readable, and the process is repeated at the next start or key change. Only the wait
-for the WAL runs outside the event loop thread.
+If a step fails, all values remain readable, and the process is repeated at the next start or key change. Only the
+checkpoints and the wait for the WAL run outside the event loop thread.
 """
 
 import logging

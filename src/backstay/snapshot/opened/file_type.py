@@ -46,9 +46,7 @@ _SEALED_PACKET = re.compile(rb"\x84.\x03|\x85..\x03|\x8c.[\x04\x05]", re.DOTALL)
 """The first bytes of an OpenPGP message encrypted with a public key or a passphrase."""
 _GPG_SUFFIXES = (".gpg", ".pgp", ".asc")
 UNFINISHED = (".part", ".partial", ".filepart", ".crdownload", ".download", ".tmp", ".temp")
-"""File name suffixes that indicate an incomplete file. etcdctl and backstay use `.part`, and the others come from copy
-and download tools.
-"""
+"""File name suffixes that indicate an incomplete file. etcdctl uses `.part`, and the others come from copy and download tools."""
 
 _INCREMENT = re.compile(r"Incr-\d+-\d+-\d+")
 

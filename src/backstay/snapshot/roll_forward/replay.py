@@ -146,8 +146,8 @@ class Replay(StoreState):
         return KeyValue(key, create, mod, version, value, lease)
 
     def read_all(self, keys: Iterable[bytes], at: Revision | None = None) -> list[KeyValue]:
-        """Return an empty list without reading anything. The values are only needed for Range responses, which are
-        discarded during a replay.
+        """Return an empty list without reading anything. The values are only needed for responses, which are discarded
+        during a replay.
         """
         return []
 

@@ -13,7 +13,7 @@ class Ending(Enum):
     END = "end"
     """The end of the WAL was reached."""
     TORN = "torn"
-    """The last WAL record is incomplete because of a crash or a full disk. That write was not acknowledged to any client."""
+    """The last WAL record is incomplete because of a crash or a full disk. This member did not acknowledge that write."""
     UNCOMMITTED = "uncommitted"
     """The member belongs to a multi-member cluster and does not know whether the last entries were committed."""
     DAMAGED = "damaged"

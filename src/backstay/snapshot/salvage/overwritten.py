@@ -17,8 +17,8 @@ from backstay.formats.bbolt import Buffer, layout
 
 _TEXT = bytes([*range(0x20, 0x7F), *b"\t\n\r"])
 _LEAST_BYTES, _LEAST_IN_TEXT = 64, 8
-"""The minimum size in bytes of a block in which corruption can be detected. The lower limit, `_LEAST_IN_TEXT`, applies
-if the surrounding data is plain text.
+"""The size in bytes of the smallest detectable corrupt block: `_LEAST_IN_TEXT` within plain text, and `_LEAST_BYTES` in
+other data.
 """
 _MOSTLY_TEXT, _NOISE = 0.25, 0.5
 """Thresholds for the proportion of non-text bytes. Kubernetes objects stay below `_MOSTLY_TEXT`, whereas random data is

@@ -67,8 +67,8 @@ class ReplacedVersions:
             if reference.name in self._runs:
                 runs[reference.name] = self._runs[reference.name]
             elif reference.kind not in (ObjectClass.ENTRIES, ObjectClass.COMPANIONS):
-                # Verify the large data file of a full backup by checking only its footer against the backup's manifest.
-                # The other files are small, so it is cheaper to hash them completely.
+                # If the large data file of a full backup is encrypted, verify it by checking only its footer against
+                # the backup's manifest. The other files are small, so it is cheaper to hash them completely.
                 reader = point.chain()[0] if reference.kind is ObjectClass.BASE else point.run(reference)
                 reader.authenticate()
                 chosen = [record for record in reader.within(b"", b"", seek=self._seek) if self._is_chosen(record.key)]

@@ -125,7 +125,7 @@ class DurableStore:
 
 
 def open_store(directory: Path, *, disk: StoreDisk | None = None, options: StoreOptions | None = None) -> DurableStore:
-    """Open the data directory `directory`, initialising it if it does not contain a database yet.
+    """Open the data directory `directory`, initialising it if it has no `member` subdirectory yet.
 
     Raises `DirectoryInUse`, `DirectorySeveralMembers`, `DirectoryInconsistent`, `StoreKeyMissing` or a write error.
     Corruption raises `LogInvalid` or `FormatError`, which include the file name and offset.

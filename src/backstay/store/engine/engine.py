@@ -3,7 +3,7 @@
     execute(body, identity)    validates a request, checks quota and permissions, applies it and returns the WAL entry
     put, get, update           fast paths for the most frequent requests
     tick()                     revokes expired leases and returns the WAL entries
-    drop_history()             removes a batch of compacted records from memory
+    drop_history()             removes a batch of compacted records from the key index
     progress_notes()           returns progress notifications for watch streams
 
 A rejected request is not applied and is not written to the WAL.
@@ -58,8 +58,8 @@ class RemainingLease(NamedTuple):
 
 
 class Engine:
-    """The engine that executes the embedded server's requests. The caller must keep `size`, the size of the database
-    file, up to date so that the quota can be enforced.
+    """The engine that executes the embedded server's requests. The caller must keep `size`, the database size, up to
+    date so that the quota can be enforced.
     """
 
     def __init__(
@@ -372,7 +372,7 @@ class Engine:
         return self._compacting is not None
 
     def drop_history(self) -> None:
-        """Remove the next batch of compacted records from memory. The periodic `tick` also calls this method, so
+        """Remove the next batch of compacted records from the key index. The periodic `tick` also calls this method, so
         calling it directly only speeds up the removal.
         """
         if self._compacting is not None:

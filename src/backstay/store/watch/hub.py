@@ -252,7 +252,7 @@ class WatchHub:
 
     def forget_backlogs(self) -> None:
         """Discard the records that have been read ahead for lagging watchers, so that they are read again. This is
-        needed after a compaction has removed records from memory.
+        needed after a compaction has removed records from the index.
         """
         for watcher in self._behind:
             watcher.backlog.clear()

@@ -17,7 +17,7 @@ from backstay.text.values import size_text
 
 class CompanionsRestore:
     """Restores a backup's control-plane files to a directory. Raises `CompanionsMissing` if the backup has none, and
-    `TargetExists` if the directory already exists.
+    `TargetExists` if the directory exists and is not empty.
     """
 
     def __init__(self, point: PointReader, directory: Path, access: Access) -> None:

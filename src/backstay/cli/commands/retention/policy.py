@@ -108,8 +108,8 @@ class RetentionOptions:
         access: Access,
         reporting: Reporting,
     ) -> Collection[str] | None:
-        """Return the IDs of the backups that also exist in the required second repository and may therefore be deleted.
-        Return None if no second repository is required.
+        """Return the IDs of the backups that may be deleted when a copy in a second repository is required. Return None
+        if no second repository is required.
         """
         if self.requires_copy:
             with opened_repository(self.requires_copy, access, reporting) as other:

@@ -353,9 +353,7 @@ def maintenance_text(report: MaintenanceReport) -> str:
 
 
 def rebuilds_plain(rebuilds: Mapping[str, bool]) -> dict[str, Plain]:
-    """Convert a maintenance plan to plain data that shows, for each repository, whether the latest backup would be
-    test-restored.
-    """
+    """Return the JSON output for a maintenance plan: whether each repository's latest backup would be test-restored."""
     return {"copies": [{"name": name, "rebuild": wanted} for name, wanted in rebuilds.items()]}
 
 

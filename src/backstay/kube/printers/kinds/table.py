@@ -101,8 +101,8 @@ def columns_of(
 ) -> tuple[Column, ...]:
     """Return the columns of a built-in resource such as `pods` or `deployments.apps`.
 
-    `release` is the API server's release, or None for the newest. `listed` contains the objects that the table will
-    show, and is empty when a single object is requested.
+    `release` is the API server's release, or None for the newest. `listed` contains the first objects that the table
+    will show, and is empty when a single object is requested.
     """
     if group_resource == "storageclasses.storage.k8s.io":
         is_older = release is not None and release < _ONE_DEFAULT
