@@ -13,6 +13,7 @@ from tests.game_day.cluster import Cluster
 from tests.game_day.ledger import State
 from tests.game_day.program import Result
 from tests.game_day.shell import HOME, Shell
+from tests.support.backups.kept_keys import acknowledge_keys
 from tests.support.hosts.kubelet import WAIT_SECONDS
 from tests.support.hosts.supervised_hosts import Host
 from tests.support.services.alert_servers import web_hook
@@ -63,6 +64,8 @@ class Backups:
         home = first.root / HOME
         for secret in (home / "operator.key", *home.glob("recovery-*.txt")):
             shutil.move(secret, self._shell.safe)
+        if self._case.has_keys:
+            acknowledge_keys(home / "backstay.toml")
         for host in others:
             text = (home / "backstay.toml").read_text().replace(str(first.root), str(host.root))
             host.write(f"{HOME}/backstay.toml", text.replace(first.plane.endpoint, host.plane.endpoint))

@@ -11,7 +11,8 @@ _LABELLED = re.compile(
 )
 _COMMAND = re.compile(r"(?:^|`)((?:sudo )?backstay [a-z][^`&]*)")
 _AFTER_OTHER_WORK = re.compile(r"\b(then|if|again|once)\b", re.IGNORECASE)
-_PLACEHOLDER = re.compile(r" [A-Z]{2,}\b")
+_NEEDS_INPUT = re.compile(r" [A-Z]{2,}\b|--identity -$")
+"""Matches a command with a placeholder, or one that waits for the user to paste a key."""
 _NEVER_ENDS = re.compile(r"backstay (run|archive|console|serve)\s*$")
 _ERROR = re.compile(r"^(?:Error: |Traceback |warning: nothing was changed).*", re.MULTILINE)
 _CODE = re.compile(r"code: ([a-z-]+)")
@@ -22,7 +23,7 @@ QUESTIONS = ("key-unavailable", "source-unclear")
 def printed_commands(text: str) -> Iterator[str]:
     """Yield the runnable backstay commands that `text` suggests as next steps.
 
-    Only the first command of each step is considered. It is skipped if it contains a placeholder, depends on other work
+    Only the first command of each step is considered. It is skipped if it needs input from the user, depends on other work
     being done first, or runs indefinitely.
     """
     for step in _LABELLED.findall(text):
@@ -31,7 +32,7 @@ def printed_commands(text: str) -> Iterator[str]:
         if found is None or _AFTER_OTHER_WORK.search(words[: found.start()]):
             continue
         line = found[1].strip()
-        if not _PLACEHOLDER.search(line) and not _NEVER_ENDS.search(line):
+        if not _NEEDS_INPUT.search(line) and not _NEVER_ENDS.search(line):
             yield line
 
 
