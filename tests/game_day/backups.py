@@ -69,6 +69,8 @@ class Backups:
         for host in others:
             text = (home / "backstay.toml").read_text().replace(str(first.root), str(host.root))
             host.write(f"{HOME}/backstay.toml", text.replace(first.plane.endpoint, host.plane.endpoint))
+            for secret in home.glob("alert-*.secret"):
+                shutil.copy(secret, host.root / HOME)
             self.admit(host)
         for host in self._cluster.hosts:
             if self._case.has_keys:
