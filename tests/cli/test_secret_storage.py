@@ -97,6 +97,18 @@ def test_an_unresolved_reference_fails_the_checks_but_not_the_backup(content: st
     assert setup.hosts.type("status").status == 0
 
 
+@pytest.mark.parametrize("url", ["https://[hunter2]/x", "https://me:hunter2@example\N{ACCOUNT OF}org/x"])
+def test_the_error_for_a_malformed_url_does_not_quote_the_secret_file(url: str, setup: FreshSetup) -> None:
+    setup.create()
+    broken = setup.root / "broken.secret"
+    broken.write_text(url)
+    set_alert(setup, f"file:{broken}")
+    said = setup.hosts.type("config", "check")
+    assert said.status == 2
+    assert "a webhook URL must have the form" in said.out + said.err
+    assert "hunter2" not in said.out + said.err
+
+
 def test_deploy_cronjob_refers_to_a_secret_and_prints_its_command_without_the_value(setup: FreshSetup) -> None:
     setup.create()
     file = setup.root / "alert-1.secret"

@@ -76,8 +76,7 @@ def read_receiver(text: str) -> Receiver:
     """Parse one value of the `alert` setting. Raises `ValueError` if the value is invalid."""
     text = text.strip()
     if hook := _HOOK.fullmatch(text):
-        parts = urlsplit(hook["address"])
-        if not parts.hostname or parts.username is not None:
+        if not _is_webhook_url(hook["address"]):
             raise ValueError(
                 "a webhook URL must have the form https://hooks.example.org/PATH and must not contain a user name"
             )
@@ -112,6 +111,14 @@ def read_receivers(settings: Iterable[str]) -> tuple[Receiver, ...]:
     parsed = map(read_receiver, settings)
     separate = (replace(one, mail=address.strip()) for one in parsed for address in one.mail.split(","))
     return tuple(dict.fromkeys(separate))
+
+
+def _is_webhook_url(address: str) -> bool:
+    try:
+        parts = urlsplit(address)
+    except ValueError:  # Its message quotes the URL, which may contain a secret.
+        return False
+    return bool(parts.hostname) and parts.username is None
 
 
 def _service(named: str | None, address: str) -> Service:
