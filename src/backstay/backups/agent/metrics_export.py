@@ -111,11 +111,11 @@ def push(address: str, groups: Iterable[tuple[str, str]], text: str, *, replace:
         user_info = f"{unquote(parts.username)}:{unquote(parts.password or '')}"
         headers["Authorization"] = "Basic " + b64encode(user_info.encode()).decode()
     tls = client_context() if parts.scheme == "https" else None
-    connection = http_connection(host, port, timeout=PUSH_SECONDS, tls=tls)
     where = f"{parts.scheme}://{host}{f':{port}' if port else ''}"
     try:
+        connection = http_connection(host, port, timeout=PUSH_SECONDS, tls=tls)
         response = send_once(connection, "PUT" if replace else "POST", path, text.encode(), headers, limit=200)
-    except HTTP_FAILURES as problem:
+    except (*HTTP_FAILURES, UnicodeError) as problem:
         raise errors.MetricsUnsent(
             "the metrics could not be sent to the Pushgateway", where=where, why=str(problem)
         ) from problem

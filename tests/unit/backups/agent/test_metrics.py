@@ -103,7 +103,20 @@ def test_a_push_replaces_its_group_or_only_adds(gateway: Gateway) -> None:
     assert second[:2] == ("POST", "/base/metrics/job/backstay/cluster/c")
 
 
-@pytest.mark.parametrize("address", ["", "pushgateway:9091", "ftp://h", "http://", "http://h:x", "http://127.0.0.1:1"])
+@pytest.mark.parametrize(
+    "address",
+    [
+        "",
+        "pushgateway:9091",
+        "ftp://h",
+        "http://",
+        "http://h:x",
+        "http://127.0.0.1:1",
+        "http://a..b",
+        "http://a b",
+        "http://127.0.0.1:1/é",
+    ],
+)
 def test_a_push_that_fails_says_where_and_never_the_password(address: str) -> None:
     with pytest.raises(errors.BackstayError) as caught:
         push(address.replace("http://1", "http://user:hunter2@1"), [("cluster", "c")], "text\n")
