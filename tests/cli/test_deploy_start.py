@@ -8,8 +8,10 @@ from typing import Any
 
 import pytest
 
+from backstay.backups.agent.journal import RunJournal
 from backstay.backups.deploy.deployment import Deployment
 from backstay.cli.app import run
+from backstay.durable import LocalDisk
 from backstay.host import systemd
 from backstay.repository.object_names import RUNS
 from backstay.runtime.machine import SANDBOX_VARIABLE
@@ -102,6 +104,23 @@ def test_a_first_backup_that_fails_shows_its_cause_and_the_timer_tries_again(hos
         assert failed["code"] == "first-backup-failed"
         assert "saved to 0 of 2 repositories" in failed["why"]
         assert host.systemd.calls[-1] == "enable backstay-etcd.timer"
+
+
+@pytest.mark.slow
+def test_a_temporary_failure_that_systemd_counts_as_success_fails_the_deployment(
+    host: Host, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    start = host.systemd.start
+
+    def start_during_another_run(unit: str) -> None:
+        with RunJournal(host.root / "state", "etcd", LocalDisk()).lock(waits=True):
+            start(unit)
+
+    monkeypatch.setattr(host.systemd, "start", start_during_another_run)
+    failed = host.run("deploy", "systemd", "--start", status=1)
+    assert host.systemd.exit_status("backstay-etcd.service") == 75
+    assert failed["code"] == "first-backup-failed"
+    assert host.systemd.calls[-1] == "enable backstay-etcd.timer"
 
 
 @pytest.mark.extended

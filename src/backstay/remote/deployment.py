@@ -189,8 +189,12 @@ def start_backups(session: Session, setup: Setup, plan: HostPlan) -> Started:
         elif plan.files:  # Services read their credentials only at startup, so they must be restarted.
             replaced += [unit for unit in running if unit.endswith(".service")]
         session.watch().begin("starting backups", None)
-        RunJournal(local.state, local.cluster.name, session.disk).request()
-        first = start(f"{deployment_name(local.cluster.name)}.service", enabled, manager, replaced)
+        journal = RunJournal(local.state, local.cluster.name, session.disk)
+        journal.request()
+        service = f"{deployment_name(local.cluster.name)}.service"
+        first = start(
+            service, enabled, manager, replaced, lambda: not journal.is_requested and _has_succeeded(local, session)
+        )
     return Started(output=first.printed, has_warnings=first.has_warnings)
 
 

@@ -5,7 +5,7 @@ storage credentials, the unit's writable paths and the signing key.
 """
 
 import os
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -97,7 +97,9 @@ def enabled_units(units: Mapping[str, str]) -> list[str]:
     return [name for name, text in units.items() if "[Install]" in text]
 
 
-def start(service: str, enabled: Sequence[str], systemd: Systemd, replaced: Sequence[str] = ()) -> FirstRun:
+def start(
+    service: str, enabled: Sequence[str], systemd: Systemd, replaced: Sequence[str], has_succeeded: Callable[[], bool]
+) -> FirstRun:
     """Run `service` once and then enable the given units. Enabled units whose files were replaced are also restarted.
 
     Raise `HostRefused` if systemd rejects a command, or `FirstBackupFailed` if the backup fails. The units are enabled
@@ -111,15 +113,17 @@ def start(service: str, enabled: Sequence[str], systemd: Systemd, replaced: Sequ
         failure = problem
     printed = systemd.output(service)
     has_warnings = failure is not None and systemd.exit_status(service) == ExitStatus.WARNINGS
+    # systemd treats exit status 75 (a temporary failure) as success, so the run's own record must confirm the backup.
+    is_backed_up = has_warnings or (failure is None and has_succeeded())
     systemd.enable(enabled)
     for unit in enabled:
         if unit in replaced:
             systemd.restart(unit)
-    if failure is not None and not has_warnings:
+    if not is_backed_up:
         raise errors.FirstBackupFailed(
             "the units were installed, but the first backup failed",
             where=service,
-            why="\n".join(printed[-_SHOWN:]) or failure.why,
+            why="\n".join(printed[-_SHOWN:]) or (failure.why if failure else ""),
         ) from failure
     return FirstRun(printed, has_warnings)
 
