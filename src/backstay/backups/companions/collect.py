@@ -1,6 +1,6 @@
 """Read the control-plane files for a backup from the host, selected by distribution layout or by path.
 
-Symbolic links are stored as links. If a setting refers to a link, its target is also stored.
+Symbolic links are stored as links. If a setting or the user specifies a link, its target is also stored.
 """
 
 import grp
@@ -165,14 +165,15 @@ class _Finder:
         return is_container and not any(Path(path).is_relative_to(mount) for mount in mounts)
 
     def _add_path(self, word: str) -> None:
-        host = self.files.path(word)
-        if not self._exists(word):
+        *links, target = self._with_targets(word)
+        host = self.files.path(target)
+        if not self._exists(target):
             raise errors.CompanionUnreadable(
                 f"cannot include `{word}` in the backup because the path does not exist", where=str(host)
             )
         is_directory = file_status.is_dir(host) and not file_status.is_symlink(host)
-        paths = self._below(word) if is_directory else [word]
-        for path in paths:
+        paths = self._below(target) if is_directory else [target]
+        for path in (*links, *paths):
             self.kinds.setdefault(path, OTHER)
             self._chosen.append(path)
 

@@ -116,6 +116,15 @@ def test_the_target_of_a_link_that_a_flag_names_is_stored(tmp_path: Path) -> Non
     assert (links, findings) == ({"/opt/keys/enc.yaml": "/opt/second.yaml", "/opt/second.yaml": ""}, ())
 
 
+@pytest.mark.parametrize(("link", "target"), [("/srv/live.pem", "archive/key.pem"), ("/srv/live", "/srv/archive")])
+def test_the_target_of_a_link_that_the_user_lists_is_stored(tmp_path: Path, link: str, target: str) -> None:
+    write(tmp_path, {"/srv/archive/key.pem": "secret"})
+    (tmp_path / link.lstrip("/")).symlink_to(target)
+    found, findings = collect(tmp_path, (link,), ())
+    assert findings == ()
+    assert {file.listed.path: file.listed.link for file in found.files} == {link: target, "/srv/archive/key.pem": ""}
+
+
 def test_keys_that_belong_to_no_certificate_are_not_stored(tmp_path: Path) -> None:
     """A backup must not contain the keys that protect it."""
     flags = ["--cert-file=/etc/etcd/server.crt", "--encryption-config=/etc/etcd/store.key"]
