@@ -154,7 +154,7 @@ def test_a_killed_recovery_ends_although_pods_start_meanwhile(
 @pytest.mark.parametrize(
     "crash",
     [
-        "etcd-0:waiting for etcd:etcd-0",
+        "etcd-0:waiting for etcd(?! to stop):etcd-0",
         'etcd-1:steps.join":etcd-0',
         'etcd-2:steps.join":etcd-0',
         'etcd-2:steps.join":etcd-1',
