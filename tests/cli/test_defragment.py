@@ -9,11 +9,15 @@ import pytest
 from backstay import connect, errors
 from backstay.cli.app import run
 from backstay.defragment import online
+from backstay.doctor.repairs.steps import Defragment, Machine
+from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
 from backstay.etcd.connection_options import ConnectionOptions
+from backstay.host import LocalHost
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.hash import hash_kv_of
 from backstay.snapshot.opened import open_file
+from backstay.testing import Etcd
 from tests.support.etcd.etcd_process import EtcdCluster
 from tests.support.harness.peers import Peer
 
@@ -27,6 +31,17 @@ def told(capsys: pytest.CaptureFixture[str], *words: str) -> Any:
     capsys.readouterr()
     assert run(["defragment", *words, "-o", "json"], {}) == 0
     return json.loads(capsys.readouterr().out)
+
+
+def test_the_repair_of_doctor_does_not_overlap_another_defragmentation(etcd: Etcd, tmp_path: Path) -> None:
+    options = ConnectionOptions.of([etcd.endpoint])
+    machine = Machine(
+        host=LocalHost(tmp_path), disk=LocalDisk(), clock=SystemClock(), options=options, save_history=pytest.fail
+    )
+    with etcd.client() as client:
+        client.kv.put(online.LOCK, b"another round")
+        with pytest.raises(errors.ClusterBusy):
+            Defragment(1).apply(machine)
 
 
 @pytest.mark.extended
@@ -52,8 +67,8 @@ def test_a_cluster_out_of_space_takes_writes_again_and_none_is_touched_while_one
         round_of_three = online.plan_round(options, clock)
         cluster.members["two"].stop()
         monkeypatch.setattr(online, "CATCHING_UP_SECONDS", 0.0)
-        with pytest.raises(BackstayError) as refused:  # it died while the first one was defragmented
-            online.take_turn(options, round_of_three.turns[1], clock)
+        with pytest.raises(BackstayError) as refused:  # it died after the round was planned
+            online.run_round(options, round_of_three, clock, report=pytest.fail)
         assert isinstance(refused.value, errors.DefragmentRefused)
         running = f"--endpoints={cluster.members['one'].endpoint}"
         assert run(["defragment", running], {}) == errors.DefragmentRefused.kind.exit_status

@@ -103,16 +103,6 @@ def compact(options: ConnectionOptions, revision: int, clock: Clock, save_histor
         client.kv.compact(revision, physical=True)
 
 
-def take_turn(options: ConnectionOptions, turn: Turn, clock: Clock) -> Defragmented:
-    """Recheck all members and then defragment one member, without taking the cluster-wide lock.
-
-    Raise `DefragmentRefused` if a member is no longer healthy, or `DefragmentUnfinished` if the member does not
-    recover.
-    """
-    present = _wait_for_all(options, clock)
-    return _turn_of(options, present, _same_member(present, turn), clock, must_follow=False, require_lock=lambda: None)
-
-
 def _turn_of(
     options: ConnectionOptions,
     planned: Round,
@@ -137,13 +127,6 @@ def _turn_of(
             require_safe(present, rules)
         require_lock()
     return replace(_defragment(options, turn, clock, must_follow=must_follow), new_leader=successor)
-
-
-def _same_member(planned: Round, turn: Turn) -> Turn:
-    for present in planned.turns:
-        if present.member_id == turn.member_id:
-            return present
-    raise errors.DefragmentRefused(f"member {turn.name} was removed from the cluster during the defragmentation")
 
 
 def _defragment(options: ConnectionOptions, turn: Turn, clock: Clock, *, must_follow: bool) -> Defragmented:
@@ -211,7 +194,7 @@ def _size_when_serving(client: Client) -> int | None:
         return None
 
 
-def disarm(options: ConnectionOptions, clock: Clock) -> int:
+def _disarm(options: ConnectionOptions, clock: Clock) -> int:
     """Disarm the NOSPACE alarms so that the cluster accepts writes again, and return the number of alarms."""
     with Client(options, clock=clock) as client:
         raised = client.maintenance.alarms(AlarmType.NOSPACE)
@@ -237,7 +220,8 @@ def run_round(
     the disk space of local members. Scheduled rounds pass `rules`, and `skip` is called for each member that the rules
     exclude.
 
-    This function can raise `ClusterBusy`, `CompactionRefused`, `TargetFull` and the same errors as `take_turn`.
+    This function can raise `ClusterBusy`, `CompactionRefused`, `TargetFull`, `DefragmentRefused` and
+    `DefragmentUnfinished`.
     """
     if rules is not None:
         require_safe(planned, rules)
@@ -274,7 +258,7 @@ def run_round(
                     options, eligible, turn, clock, must_follow=must_follow, require_lock=require_lock, rules=rules
                 )
             )
-        return disarm(options, clock) if planned.has_no_space else 0
+        return _disarm(options, clock) if planned.has_no_space else 0
 
 
 @contextmanager

@@ -610,9 +610,7 @@ class Defragment(Step):
 
     def apply(self, machine: Machine) -> None:
         planned = online.plan_round(machine.cluster, machine.clock)
-        for turn in planned.turns:
-            online.take_turn(machine.cluster, turn, machine.clock)
-        online.disarm(machine.cluster, machine.clock)
+        online.run_round(machine.cluster, planned, machine.clock, report=lambda member: None)
 
 
 _KINDS: Mapping[str, type[Step]] = {
