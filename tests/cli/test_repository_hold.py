@@ -17,7 +17,12 @@ def cli(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> RepositoryCli:
 
 
 def test_a_hold_until_a_day_covers_that_day(cli: RepositoryCli) -> None:
-    for until, end in (("2999-12-31", "3000-01-01T00:00:00Z"), ("2999-12-31T08:00", "2999-12-31T08:00:00Z")):
+    ends = {
+        "2999-12-31": "3000-01-01T00:00:00Z",
+        "29991231": "3000-01-01T00:00:00Z",
+        "2999-12-31T08:00": "2999-12-31T08:00:00Z",
+    }
+    for until, end in ends.items():
         made = cli.json("hold", "add", cli.place, "--reason", "audit", "--until", until, "--dry-run")
         assert made["until"] == end
 

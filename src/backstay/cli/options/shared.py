@@ -19,7 +19,7 @@ import functools
 import sys
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta
 from enum import Enum
 from pathlib import Path
 from typing import Any
@@ -206,9 +206,10 @@ def given_time(text: str, option: str, *, is_end: bool = False) -> datetime:
     of that day instead.
     """
     try:
-        span = read_time(text)
-        if span is None and text.isdecimal() and len(text) != len("20261125"):
-            # Reject plain numbers other than YYYYMMDD, because Python would parse some Unix timestamps as dates.
+        is_basic_date = text.isdecimal() and len(text) == len("20261125")
+        span = read_time(date.fromisoformat(text).isoformat() if is_basic_date else text)
+        if span is None and text.isdecimal():
+            # Reject other plain numbers, because Python would parse some Unix timestamps as dates.
             raise ValueError("a plain number is not a valid date")
         time = datetime.fromisoformat(text) if span is None else span.begin
         if is_end and span is not None and span.length == timedelta(days=1):
