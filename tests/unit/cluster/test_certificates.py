@@ -177,3 +177,12 @@ def test_an_expired_certificate_is_renewed_with_its_key_and_names(tmp_path: Path
     of_names = x509.SubjectAlternativeName
     names = [each.extensions.get_extension_for_class(of_names).value for each in (old, new)]
     assert names[0] == names[1]
+
+
+def test_an_expired_certificate_of_another_authority_is_not_renewed(tmp_path: Path) -> None:
+    for name in ("own", "other"):
+        make(tmp_path / name, "cp1", days=20)
+    for file_in in (SERVER.certificate_in, SERVER.key_in):
+        shutil.copy(file_in(tmp_path / "other"), file_in(tmp_path / "own"))
+    with pytest.raises(BackstayError, match="was not issued by the certificate authority"):
+        make(tmp_path / "own", now=NOW + timedelta(days=40), renews=True)

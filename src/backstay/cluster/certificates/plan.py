@@ -118,6 +118,8 @@ def _make_plan(wish: PkiOptions, now: datetime) -> PkiPlan:
     planned, notices = [], []
     for kind in KINDS:
         found, key = present[kind]
+        if found is not None and not kind.is_authority:
+            _require_issuer(found, authority, kind.certificate_in(wish.directory))
         if (
             found is not None
             and wish.renews
@@ -130,7 +132,7 @@ def _make_plan(wish: PkiOptions, now: datetime) -> PkiPlan:
             continue
         if found is not None:
             planned.append(_kept(kind, found, wish.directory, has_key=key is not None))
-            notices += _notices(kind, found, authority, hosts, wish.directory, now)
+            notices += _notices(kind, found, hosts, wish.directory, now)
             continue
         wanted = hosts if kind.for_servers else ()
         planned.append(
@@ -236,20 +238,8 @@ def _kept(kind: CertificateKind, found: x509.Certificate, directory: Path, *, ha
     )
 
 
-def _notices(
-    kind: CertificateKind,
-    found: x509.Certificate,
-    authority: x509.Certificate | None,
-    hosts: tuple[str, ...],
-    directory: Path,
-    now: datetime,
-) -> list[str]:
-    """Return warnings about an existing certificate that is being kept. Raise `PkiUnfit` if it is a leaf certificate
-    that was not issued by the CA in `directory`.
-    """
-    if kind.is_authority:
-        return []
-    path = kind.certificate_in(directory)
+def _require_issuer(found: x509.Certificate, authority: x509.Certificate | None, path: Path) -> None:
+    """Raise `PkiUnfit` unless `authority` issued the certificate `found`, which is stored at `path`."""
     if authority is None or not generate.is_issued_by(found, authority):
         raise errors.PkiUnfit(
             f"`{path}` was not issued by the certificate authority in this directory",
@@ -257,6 +247,15 @@ def _notices(
             next_step="move this certificate and its key to another directory. Alternatively, replace etcd/ca.crt "
             "and etcd/ca.key with the files of the CA that issued the certificate",
         )
+
+
+def _notices(
+    kind: CertificateKind, found: x509.Certificate, hosts: tuple[str, ...], directory: Path, now: datetime
+) -> list[str]:
+    """Return warnings about an existing certificate that is being kept."""
+    if kind.is_authority:
+        return []
+    path = kind.certificate_in(directory)
     replace = f"move {path.name} and its key aside and rerun the command"
     notices = []
     if found.not_valid_after_utc <= now:
