@@ -105,7 +105,9 @@ def _without_secrets(text: str) -> str:
     password or key.
     """
     before, at, rest = text.rpartition("@")
-    return f"{'...@' if at else before}{rest}".partition("?")[0]
+    if "?" in before:  # The `@` may be part of a secret in the query, or the `?` part of a password.
+        return "..."
+    return f"{'...@' if at else ''}{rest}".partition("?")[0]
 
 
 def _parsed(text: str, has_foreign_names: bool = False) -> Location:
@@ -120,8 +122,8 @@ def _parsed(text: str, has_foreign_names: bool = False) -> Location:
     try:
         parts = urlsplit(text)
         host, port = parts.hostname or "", parts.port
-    except ValueError as problem:
-        raise invalid(str(problem)) from problem
+    except ValueError:  # Its message may quote the start of a password, which the parser mistakes for a port.
+        raise invalid("the host name or the port is invalid") from None
     if parts.scheme not in SCHEMES:
         raise unknown_scheme(text, parts.scheme, SCHEMES)
     if parts.password is not None:

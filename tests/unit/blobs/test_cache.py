@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.blobs.wrappers.cache import CachingStore
+from backstay.blobs.wrappers.cache import BlockFiles, CachingStore
 from backstay.errors import BackstayError
 from backstay.repository.repository import open_repository
 from backstay.runtime.clock import SystemClock
@@ -110,3 +110,7 @@ def test_a_backup_is_read_from_the_cache_alone_which_holds_no_plaintext(tmp_path
     assert found[0] == found[1]
     assert fetched == 0
     assert not [path for path in tmp_path.glob("*/*") if CANARY in path.read_bytes()]
+
+
+def test_a_cache_directory_that_cannot_be_examined_is_a_miss(tmp_path: Path) -> None:
+    assert not BlockFiles(tmp_path / ("x" * 300), 1000, "cache").has("0123456789abcdef")

@@ -230,3 +230,10 @@ def test_an_unknown_parameter_is_answered_with_the_known_ones(parameter: str, st
     with pytest.raises(errors.BackstayError) as caught:
         parse_location(f"s3://bucket/a?{parameter}")
     assert step in caught.value.next_step
+
+
+@pytest.mark.parametrize("text", ["sftp://host/a?password=sesame@sesame", "sftp://me:sesame?sesame@host/a"])
+def test_a_secret_that_contains_a_delimiter_is_not_quoted(text: str) -> None:
+    with pytest.raises(errors.LocationInvalid) as caught:
+        parse_location(text)
+    assert "sesame" not in f"{caught.value} {caught.value.where} {caught.value.why}"

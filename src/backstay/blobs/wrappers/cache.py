@@ -181,7 +181,10 @@ class BlockFiles:
         self._has_yielded = False
 
     def has(self, key: str) -> bool:
-        return file_status.exists(self._path(key))
+        try:
+            return file_status.exists(self._path(key))
+        except OSError:
+            return False
 
     def read(self, key: str) -> bytes | None:
         path = self._path(key)
