@@ -140,7 +140,9 @@ def test_the_empty_cluster_and_its_backup_are_replaced_by_the_directory_that_was
         assert host.run("recover", "--rollback", "--yes", "--cluster-name", plane.name) == 0, host.err
         plane.wait_ready()
         assert served(plane) == {}
-        assert {row["name"]: row["problem"] for row in host.plan()["sources"]}[str(undone)].endswith("later rolled back")
+        assert {row["name"]: row["problem"] for row in host.plan()["sources"]}[str(undone)].endswith(
+            "later rolled back"
+        )
 
 
 def test_an_etcd_that_refuses_writes_is_stopped_before_its_log_is_read(

@@ -21,7 +21,7 @@ from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.verification_results import Fact, PointFact, put_fact, rank
 from backstay.repository.record.entries import OK, Entry, Kind
 from backstay.repository.repository import Entropy, Repository
-from backstay.repository.retention.pins import pinned
+from backstay.repository.retention.pins import reserved
 from backstay.runtime.clock import Clock, SystemClock
 from backstay.snapshot.verification_level import Level
 from backstay.telemetry import Progress
@@ -81,7 +81,7 @@ def verify(
         with contextlib.ExitStack() as stack:
             if clock is not None and level >= Level.REBUILT:
                 try:
-                    stack.enter_context(pinned(repository, point, clock=clock, entropy=entropy))
+                    stack.enter_context(reserved(repository, point, clock=clock))
                 except errors.PointNotFound:
                     continue
             began = clock.monotonic() if clock is not None else 0.0

@@ -98,12 +98,14 @@ def pinned(
 
 
 @contextlib.contextmanager
-def reserved(repository: Repository, manifest: Manifest, since: int = 0) -> Iterator[None]:
+def reserved(
+    repository: Repository, manifest: Manifest, since: int = 0, *, clock: Clock | None = None
+) -> Iterator[None]:
     """Protect a backup from pruning as `pinned` does, but renew the protection (the pin) in a background thread. Use
     this if the reader does not report progress, or if it waits for user input.
     """
     is_over = threading.Event()
-    with pinned(repository, manifest, clock=SystemClock(), entropy=os.urandom, since=since) as pin:
+    with pinned(repository, manifest, clock=clock or SystemClock(), entropy=os.urandom, since=since) as pin:
 
         def renew() -> None:
             while not is_over.wait(RENEWED_AFTER.total_seconds() / 2):

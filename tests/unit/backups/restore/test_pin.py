@@ -1,13 +1,19 @@
 """A point that is read is pinned, the pin renewed while work goes on, and gone afterwards; who may only read reads on."""
 
+from datetime import timedelta
 from pathlib import Path
+
+import pytest
 
 from backstay.backups.restore.pin import kept_from_deletion
 from backstay.backups.restore.verify import RepositoryVerification, verify
 from backstay.blobs.wrappers.read_only import ReadOnlyStore
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.repository import open_repository
+from backstay.repository.retention import pins
 from backstay.repository.retention.pins import RENEWED_AFTER, pinned_points
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.wait import wait_until
 from backstay.snapshot.verification_level import Level
 from backstay.telemetry import SilentProgress
 from backstay.testing.clock import SteppingClock
@@ -32,6 +38,29 @@ def test_a_pin_is_there_while_a_point_is_read_and_renewed_by_its_progress() -> N
         renewed = [blob.name for blob in repo.store.list("pins/")]
         assert len(renewed) == 1
         assert renewed != first
+    assert not repo.store.list("pins/")
+
+
+def test_a_long_verification_renews_its_pin(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(pins, "RENEWED_AFTER", timedelta(milliseconds=20))
+    repo = SampleRepository()
+    point = repo.back_up(small_history()).manifest
+    seen: set[str] = set()
+
+    def is_renewed() -> bool:
+        seen.update(blob.name for blob in repo.store.list("pins/"))
+        return len(seen) > 1
+
+    class SlowProgress(SilentProgress):
+        def begin(self, phase: str, total_bytes: int | None) -> None:
+            assert wait_until(is_renewed, SystemClock(), timeout=30)
+
+    repository = repo.repository()
+    verify(
+        repository, read_catalogue(repository), [point], Level.REBUILT,
+        spill=tmp_path, entropy=repo.entropy, progress=SlowProgress(), clock=SystemClock(),
+    )  # fmt: skip
+    assert len(seen) > 1
     assert not repo.store.list("pins/")
 
 
