@@ -18,6 +18,7 @@ from threading import Lock
 from urllib.parse import urlsplit
 
 from backstay.https.loopback import is_loopback
+from backstay.https.proxies import direct_hosts
 from backstay.runtime.child_processes import python_command, python_environment
 from backstay.runtime.clock import Clock
 from backstay.telemetry.redaction import register_secret
@@ -26,6 +27,10 @@ _log = logging.getLogger(__name__)
 _RENEW_BEFORE = timedelta(minutes=5)
 _TIMEOUT_SECONDS = 120
 _FILES = {"AWS_CONFIG_FILE": "config", "AWS_SHARED_CREDENTIALS_FILE": "credentials"}
+_CREDENTIAL_SERVICES = "127.0.0.1,169.254.169.254,[fd00:ec2::254]"
+"""The hosts that serve instance role credentials over plain HTTP, which must not pass through a proxy. They are listed
+individually because botocore ignores address ranges in `no_proxy`.
+"""
 _DOMAINS = {
     "cn-": "amazonaws.com.cn",
     "eusc-": "amazonaws.eu",
@@ -165,6 +170,7 @@ class AwsCredentials:
                 for name, text in given.items()
                 if text and not name.startswith(("BACKSTAY_", "ETCD", "PYTHON"))
             },
+            "no_proxy": f"{direct_hosts(given)},{_CREDENTIAL_SERVICES}",
             **({"AWS_DEFAULT_REGION": self._region} if self._region else {}),
         }
 

@@ -392,3 +392,14 @@ def test_a_profile_gives_the_credentials_and_the_region(tmp_path: Path, settings
         }
         open_store(server.location(), environment).put("name", b"content")
     assert re.search(r"Credential=ROLE/\d+/eu-north-1/", server.asked[0][2]["authorization"])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("variable", ["HTTP_PROXY", "http_proxy"])
+def test_a_request_for_the_instance_role_does_not_pass_through_a_proxy(variable: str) -> None:
+    with S3StandIn(always(404)) as agent, S3StandIn(always(502)) as eavesdropper:
+        credentials = AwsCredentials({**machine_at(agent), variable: eavesdropper.endpoint}, SteppingClock())
+        with pytest.raises(NoCredentials):
+            credentials.current()
+    assert agent.asked
+    assert not eavesdropper.asked
