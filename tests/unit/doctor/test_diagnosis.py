@@ -32,9 +32,11 @@ from tests.unit.doctor.healthy import (
     URL,
     facts,
     hashed,
+    health,
     live,
     member,
     peer,
+    status,
 )
 
 FULL = replace(DISK, available=1 << 20)
@@ -239,3 +241,11 @@ def test_a_person_decides_which_of_two_clusters_stays(ids: set[int], revision: i
 def test_hosts_that_each_restored_a_backup_are_two_clusters_despite_equal_ids() -> None:
     twin = replace(FACTS.own_answer, name="cp2", members=(member(2, name="cp2"),))  # type: ignore[type-var]
     assert cause(facts(peers=(Peer("cp2", "cp2", "https://cp2:2379", True, twin),))) == "two-clusters"  # type: ignore[arg-type]
+
+
+def test_a_key_of_the_api_server_is_not_restored_while_etcd_is_empty() -> None:
+    """With its key, the API server would start on the empty etcd, and the nodes would stop their pods."""
+    missing = TRIGGERS["control-plane-files-missing"]()
+    empty = live([health(header=status().header._replace(revision=1))])
+    codes = [{finding.code for finding in said(each).findings} for each in (missing, replace(missing, live=empty))]
+    assert ["control-plane-files-missing" in found for found in codes] == [True, False]

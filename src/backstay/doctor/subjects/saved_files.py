@@ -61,11 +61,11 @@ def _missing(facts: Facts) -> list[MissingFile]:
         return []
     if facts.moved_manifest is not None and _lacks_manifest_of(ETCD, facts):
         return []
-    if _lacks_manifest_of(API_SERVER, facts):
-        # Starting the API server against an empty etcd would make the nodes stop their pods.
-        is_etcd_empty = facts.serves and facts.revision == FIRST_REVISION
-        if facts.moved_api_manifest is not None or is_etcd_empty:
-            return []
+    if facts.moved_api_manifest is not None and _lacks_manifest_of(API_SERVER, facts):
+        return []
+    is_etcd_empty = facts.serves and facts.revision == FIRST_REVISION
+    if is_etcd_empty and any(API_SERVER in file.programs for file in facts.missing_files):
+        return []
     return list(facts.missing_files)
 
 
