@@ -457,3 +457,15 @@ def test_the_removal_of_a_reader_names_the_repositories_that_still_have_it(site:
     assert "to also apply it to far, omit the repository name" in site.type(
         f"recipient remove near audit --root-key {kit}"
     )
+
+
+def test_a_replica_that_no_cluster_uses_is_not_changed_even_if_it_is_listed_first(site: Site) -> None:
+    backup = site.nights()
+    shutil.copytree(site.root / "near", site.root / "replica")
+    text = site.hosts.config.read_text()
+    replica = f'[repositories.replica]\nlocation = "{site.root}/replica"\n\n'
+    site.hosts.config.write_text(text.replace("[repositories.near]", f"{replica}[repositories.near]"))
+    before = sorted((site.root / "replica").rglob("*"))
+    site.type(f"hold add --at {backup} --reason audit")
+    assert len(site.json("hold list near")) == 1
+    assert sorted((site.root / "replica").rglob("*")) == before

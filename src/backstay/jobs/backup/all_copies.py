@@ -346,7 +346,9 @@ def _configured_accesses(access: Access, cluster: str) -> dict[str, Access]:
     used = [entry for one in chosen for entry in one.repositories]
     entries = sorted(used, key=lambda entry: entry.form is Form.PLAIN)
     if repositories := configured_repositories(access.config, access.environment):
-        entries.insert(0, repository_of("", repositories, access, cluster, or_first=True).entry)
+        default = repository_of("", repositories, access, cluster, or_first=True).entry
+        if default in used or not used:
+            entries.insert(0, default)
     if not entries:
         raise errors.Usage("no repository is configured in backstay.toml", where=str(file))
     return {entry.name: replace(access.of(configuration), named=Named(entry, configuration, file)) for entry in entries}
