@@ -235,6 +235,11 @@ class KeyTable:
                 own = (at for at in range(folder.start, end) if at not in of_pods)
                 yield from ((self.hashes[at], folder) for at in own if self.kinds[at] in kinds)
 
+    def counted_hashes(self) -> Iterator[int]:
+        """Yield the hashes of the keys that count towards `max_key_loss`. This requires a table with `folders`."""
+        of_users = set(self.hashes_of(KeyKind.USER))
+        return (key for key, folder in self.followed_keys() if key in of_users and not is_workload(folder.resource))
+
     def resources_without_pods(self) -> dict[str, int]:
         """Return the key counts per resource, excluding objects that are known to be owned by pods."""
         of_pods = self.of_pods or {}

@@ -58,7 +58,11 @@ def has_keys_back(state: Fingerprint, earlier: Fingerprint, max_key_loss: float)
     """
     if (missing := missing_keys(state, earlier)) is None or has_lost_keys(state, earlier, max_key_loss):
         return False
-    assert earlier.keys is not None
+    assert earlier.keys is not None and state.keys is not None
+    if earlier.keys.folders:
+        wanted = set(earlier.keys.counted_hashes())
+        return len(wanted.difference(state.keys.hashes)) <= max_key_loss * len(wanted)
+    # This table does not identify its workload keys, so assume that they are all among the missing keys.
     of_users = earlier.keys.count(KeyKind.USER)
     counted = of_users if earlier.counted_keys is None else sum(earlier.keys.resources_without_pods().values())
     return max_key_loss >= 1 or missing - (of_users - counted) <= max_key_loss * counted

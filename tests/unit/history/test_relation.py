@@ -18,6 +18,7 @@ from backstay.history.deletion_files import DeletionFiles
 from backstay.history.deletions import find_deletion
 from backstay.history.fingerprint import Fingerprint, KeyTable, fingerprint_of, is_counted, seek_counted
 from backstay.history.heads import KnownState, find_heads
+from backstay.history.key_loss import has_keys_back
 from backstay.history.last_backups import LastBackup, LastBackups, all_last_backups
 from backstay.history.mass_deletion import revision_before_deletion
 from backstay.history.relation import Relation, compare
@@ -218,3 +219,13 @@ def test_the_search_for_a_mass_deletion_skips_no_counted_key(prefix: bytes) -> N
     keys = [b"%b%b/shop/web" % (prefix, resource) for resource in resources]
     skipped = {other for key in keys for other in keys if key <= other < seek_counted(key)}
     assert skipped == {key for key in keys if not is_counted(key, 0)}
+
+
+def test_surviving_pods_do_not_hide_keys_that_are_still_missing(take: Take) -> None:
+    cluster = filled(20)
+    cluster.write([(b"/registry/pods/shop/%d" % number, b"x") for number in range(50)])
+    later = without(cluster, 20)
+    later.write([(b"/other/%d" % number, b"x") for number in range(20)])
+    assert not has_keys_back(take(later), take(cluster), 0.5)
+    later.write([(b"/app/%04d" % number, b"x") for number in range(20)])
+    assert has_keys_back(take(later), take(cluster), 0.5)
