@@ -888,3 +888,14 @@ def test_an_overwrite_scales_no_stateful_set_down_that_would_lose_claims(
         said = capsys.readouterr()
         assert ("data-db-1" in said.out) is (policy == "Delete")
     assert server.find("statefulset", "db", "shop")["spec"]["replicas"] == replicas
+
+
+def test_a_service_is_restored_by_a_user_who_may_list_only_its_namespace(
+    server: SmallApiServer, tmp_path: Path
+) -> None:
+    service = made("Service", "web", spec={"clusterIP": "10.96.0.7", "ports": [{"port": 80}]})
+    source = backup(tmp_path, ROOT, SHOP, service)
+    forbidden = (403, {"message": "services is forbidden"})
+    server.refuse = lambda method, path, body: forbidden if path.startswith("/api/v1/services") else None
+    assert restore(server, source, "-n", "shop", "-y") == 0
+    assert server.find("service", "web", "shop") is not None

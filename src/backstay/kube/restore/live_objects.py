@@ -107,6 +107,16 @@ class Living:
         endpoint, identity = self.endpoint(step), step.identity
         return self.find(endpoint, identity.kind, identity.namespace, identity.name) if endpoint is not None else None
 
+    def visible_like(self, step: Step) -> list[JsonObject]:
+        """Return the live objects of the step's type in all namespaces, or only in the step's namespace if the user
+        may not list the others.
+        """
+        endpoint = self.endpoint(step)
+        try:
+            return list(self.all(endpoint, step.identity.kind)) if endpoint is not None else []
+        except errors.ApiForbidden:
+            return self.beside(step)
+
     def beside(self, step: Step) -> list[JsonObject]:
         """Return all live objects that have the same type and namespace as the step's object."""
         endpoint, namespace = self.endpoint(step), step.identity.namespace

@@ -686,8 +686,7 @@ class Planner:
         explicitly requested address is in use.
         """
         if self._addresses is None:
-            endpoint = self._served.find("v1", "Service")
-            self._addresses = Addresses(self._living.all(endpoint, "Service") if endpoint is not None else ())
+            self._addresses = Addresses(self._living.visible_like(step))
         taken = self._addresses.taken(step.stored)
         if not taken:
             return
