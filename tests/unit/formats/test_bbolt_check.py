@@ -13,6 +13,7 @@ from backstay.errors.findings import Finding, Severity
 from backstay.formats import schema
 from backstay.formats.bbolt import layout, open_database
 from backstay.formats.bbolt.check import MAX_FINDINGS, StructureCheck
+from backstay.formats.bbolt.pages import load_packed_leaf
 from tests.support.etcd.bbolt_structure import check_structure
 from tests.support.samples import golden
 from tests.unit.formats import databases
@@ -336,3 +337,8 @@ def findings(data: bytes) -> list[Finding]:
 
 def codes(data: bytes) -> set[str]:
     return {finding.code for finding in findings(data)}
+
+
+def test_an_element_count_that_overruns_a_truncated_file_is_not_a_packed_leaf() -> None:
+    page_and_a_bit = bytes(4096 + 5)
+    assert load_packed_leaf(page_and_a_bit, 0, 4096, 60_000) is None

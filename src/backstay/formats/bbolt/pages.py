@@ -184,6 +184,8 @@ def load_packed_leaf(buffer: Buffer, offset: int, end: int, count: int) -> Eleme
     """
     expected = count << 4
     start = offset + 16 + expected
+    if start > end:
+        return None
     spans = []
     element = at = any_flags = 0
     for flags, position, key_size, value_size in layout.LEAF_ELEMENT.iter_unpack(buffer[offset + 16 : start]):
