@@ -177,7 +177,7 @@ def test_a_pod_that_does_not_start_shows_the_last_error_of_etcd(pods: SimulatedS
         damage(pods, 0)
         pods.container["env"].append({"name": "ETCD_AUTO_COMPACTION_MODE", "value": "weekly"})
     status, error = pods.run("recover", "--yes")
-    assert (status != 0, "last etcd error" in error["why"], "weekly" in error["why"]) == (True, True, True), error
+    assert (status != 0, "etcd's last error" in error["why"], "weekly" in error["why"]) == (True, True, True), error
     pods.container["env"].pop()
     assert pods.on_a_terminal("recover", "--resume", "--yes") == 0
     assert pods.on_a_terminal("doctor", "--only", "quota") == 0
