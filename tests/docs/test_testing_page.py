@@ -27,3 +27,16 @@ def test_the_program_of_the_page_runs() -> None:
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False, timeout=120)
     assert done.returncode == 0, done.stderr
     assert "ETCDCTL_ENDPOINTS" in done.stdout
+
+
+def test_a_session_that_uses_no_fixture_does_not_import_the_server(pytester: pytest.Pytester) -> None:
+    pytester.makepyfile(
+        """
+        import sys
+
+        def test_imports():
+            assert "backstay.testing.pytest_plugin" in sys.modules
+            assert "backstay.testing.etcd" not in sys.modules
+        """
+    )
+    pytester.runpytest_subprocess().assert_outcomes(passed=1)

@@ -16,11 +16,14 @@ from typing import Any
 
 import pytest
 
-lazy from backstay.testing.etcd import Etcd
+from backstay import testing
+
+type _Server = testing.Etcd
+"""An alias that defers the import, because pytest evaluates the annotations of fixtures."""
 
 
 @pytest.fixture
-def etcd(etcd_factory: Callable[..., Etcd]) -> Etcd:
+def etcd(etcd_factory: Callable[..., _Server]) -> _Server:
     """Provide a fresh etcd server for a single test. It starts within milliseconds on a thread of the test process and
     is removed after the test.
     """
@@ -28,13 +31,13 @@ def etcd(etcd_factory: Callable[..., Etcd]) -> Etcd:
 
 
 @pytest.fixture
-def etcd_factory() -> Iterator[Callable[..., Etcd]]:
+def etcd_factory() -> Iterator[Callable[..., _Server]]:
     """Provide a function that starts an etcd server and accepts the same arguments as `backstay.testing.Etcd`. All
     servers are stopped after the test.
     """
     with ExitStack() as started:
 
-        def start(*arguments: Any, **settings: Any) -> Etcd:
-            return started.enter_context(Etcd(*arguments, **settings))
+        def start(*arguments: Any, **settings: Any) -> _Server:
+            return started.enter_context(testing.Etcd(*arguments, **settings))
 
         yield start
