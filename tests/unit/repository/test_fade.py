@@ -1,5 +1,6 @@
 """Points whose history has faded: they give back their own revision, say that they hold no other, and can be taken back in time."""
 
+import random
 from datetime import timedelta
 from pathlib import Path
 
@@ -220,3 +221,28 @@ def test_a_point_that_has_lost_a_part_of_its_history_gives_back_its_own_revision
         assert sorted(record.element for record in reader.everything()) == (
             repo.states[point.id] if has_lost else repo.held[point.id][0]
         )
+
+
+def test_a_compacted_deletion_stays_before_the_recreation_of_its_key_after_a_merge(tmp_path: Path) -> None:
+    repo = MaintainedRepository(spill=tmp_path)
+    cluster = Cluster()
+    for number in range(200):
+        cluster.put(b"other-%d" % number, random.Random(number).randbytes(500))
+    cluster.put(b"key", b"first")
+    first = repo.back_up(cluster).manifest
+    cluster.delete(b"key")
+    cluster.put(b"a", b"1")
+    cluster.compact(cluster.revision, keeps_tombstones=False)
+    between = [repo.back_up(cluster).manifest]
+    cluster.put(b"key", b"second")
+    between.append(repo.back_up(cluster).manifest)
+    cluster.put(b"a", b"2")
+    repo.back_up(cluster)
+    repo.expire([first, *between])
+    assert repo.merge().merges.rows
+    for _ in range(2):
+        repo.pass_time(days=3)
+        repo.merge()
+        repo.sweep()
+    view = PointView(repo.reader(repo.catalogue().points[-1]))
+    assert [record.tombstone for record in view.versions(b"key")] == [False, True, False]

@@ -168,8 +168,10 @@ class PointView:
         for reader in self._readers:
             found |= {record[1:3]: record for record in reader.of_key(key, self._cache)}
             ends |= dict.fromkeys(reader.footer.vanished, reader.footer.end)
+        stored = sorted(found)
         for number in found.keys() & ends.keys():
-            end = ends[number]
+            # A merged file spans several backups, so it may also contain the key's re-creation.
+            end = min([ends[number], *(later[0] - 1 for later in stored if later > number)])
             found.setdefault((end, 0), StoredRecord(key, end, 0, True, mvcc.encode_key_value(KeyValue(key))))
         return sorted(found.values(), key=by_revision)
 
