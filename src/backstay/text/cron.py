@@ -154,7 +154,10 @@ def longest_pause(schedule: str, interval: timedelta = timedelta(0)) -> timedelt
     for start in _starts(schedule):
         if not backups or start - backups[-1] >= interval:
             backups.append(start)
-    return max((later - earlier for earlier, later in pairwise(backups)), default=timedelta(days=366))
+    year = timedelta(days=366)
+    if backups and backups[-1] < backups[0] + year:  # The schedule skips some months and resumes in the next year.
+        backups.append(backups[0] + year)
+    return max((later - earlier for earlier, later in pairwise(backups)), default=year)
 
 
 def first_times(schedule: str) -> str:

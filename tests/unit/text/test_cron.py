@@ -17,6 +17,7 @@ from backstay.text.cron import interval_of, longest_pause, parse_cron, read_sche
         ("0 3 * * mon-fri", timedelta(days=3)),
         ("30 6,18 * * *", timedelta(hours=12)),
         ("0 0 1,15 * sun", timedelta(days=7)),
+        ("0 2 * 6 *", timedelta(days=337)),
         ("20 2 * * 0", timedelta(days=7)),
         ("5/20 * * * *", timedelta(minutes=20)),
     ],
