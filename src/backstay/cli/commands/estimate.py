@@ -176,8 +176,9 @@ def _text(measured: Measured, schedules: list[Schedule], price: float) -> str:
     header = ("SCHEDULE", "EVERY", "KEPT", "BACKUPS", "BYTES", "THINNED", "RESTORE MIN", "USD/MONTH")
     aligns = (Align.LEFT, *(Align.RIGHT,) * (len(header) - 1))
     formula = (
-        f"BYTES = B * base + (BACKUPS - B) * S + BACKUPS * (H + X + manifest), where B = BACKUPS / {on_base} is the "
-        f"number of full (base) backups\nTHINNED is the size if only one backup per day is kept after {ALL_KEPT.days} "
+        f"BYTES = B * base + (BACKUPS - B) * S + BACKUPS * (X + manifest) + R * H, where B = BACKUPS / {on_base} is the "
+        f"number of full (base) backups and R is the number of backups from the last {ALL_KEPT.days} days\n"
+        f"THINNED is the size if only one backup per day is kept after {ALL_KEPT.days} "
         "days. Each day's changed keys (S) are then merged, so a key that changed several times is counted once.\n"
         f"USD/MONTH is the cost of BYTES at {price:g} per 10^9 bytes, excluding request and transfer fees."
     )
