@@ -15,7 +15,7 @@ _ALL_CLEAR = {
     Speaker.END_OF_ALERT: re.compile(r"Backups of \S+ (have resumed after missed runs|are succeeding again)"),
 }
 _ETCD_IS_WELL = re.compile(
-    r"No errors found|etcd is accepting requests|etcd is currently up|etcd: +healthy|"
+    r"No errors found|etcd is accepting requests, but (some readings|had problems)|etcd is currently up|etcd: +healthy|"
     r"The etcd problem in cluster \S+ is resolved|are being archived again|"
     r"The only member is healthy|(?<!No )etcd responds"
 )
