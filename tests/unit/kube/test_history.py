@@ -77,3 +77,14 @@ def test_odd_objects_tell_something_and_raise_nothing() -> None:
         told(story, pod())
         assert told(story, pod(version=2, status=odd, spec=odd)) is not None
         assert not is_ready(story.root)
+
+
+def test_a_daemon_set_is_ready_when_all_of_its_scheduled_pods_are() -> None:
+    def with_ready_pods(count: int) -> KubernetesObject:
+        metadata = {"name": "agent", "namespace": "shop", "generation": 1}
+        status = {"observedGeneration": 1, "desiredNumberScheduled": 2, "numberReady": count}
+        value = {"kind": "DaemonSet", "apiVersion": "apps/v1", "metadata": metadata, "status": status}
+        return DECODE(KeyValue(b"/registry/daemonsets/shop/agent", 1, 5, 1, json.dumps(value).encode()))
+
+    assert not is_ready(with_ready_pods(1))
+    assert is_ready(with_ready_pods(2))

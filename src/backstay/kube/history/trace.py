@@ -112,10 +112,12 @@ def is_ready(obj: KubernetesObject | None) -> bool:
     if obj is None or obj.json is None:
         return False
     json, resource = obj.json, obj.identity.resource
+    status = mapping(json, "status")
+    is_seen = _number(status.get("observedGeneration")) >= _number(mapping(json, "metadata").get("generation"))
+    if resource == "daemonsets":
+        return is_seen and _number(status.get("numberReady")) == _number(status.get("desiredNumberScheduled"))
     if resource in ("deployments", "replicasets", "statefulsets", "replicationcontrollers"):
         wanted = mapping(json, "spec").get("replicas", 1)
-        status = mapping(json, "status")
-        is_seen = _number(status.get("observedGeneration")) >= _number(mapping(json, "metadata").get("generation"))
         return is_seen and _number(status.get("readyReplicas")) == _number(wanted)
     if resource in ("persistentvolumeclaims", "persistentvolumes"):
         return text(json, "status", "phase") == "Bound"
