@@ -186,3 +186,10 @@ def test_an_expired_certificate_of_another_authority_is_not_renewed(tmp_path: Pa
         shutil.copy(file_in(tmp_path / "other"), file_in(tmp_path / "own"))
     with pytest.raises(BackstayError, match="was not issued by the certificate authority"):
         make(tmp_path / "own", now=NOW + timedelta(days=40), renews=True)
+
+
+def test_a_name_that_is_added_during_a_renewal_is_normalised(tmp_path: Path) -> None:
+    make(tmp_path, "cp1", days=20)
+    make(tmp_path, " CP2", now=NOW + timedelta(days=40), renews=True)
+    names = load(SERVER.certificate_in(tmp_path)).extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    assert "cp2" in names.get_values_for_type(x509.DNSName)

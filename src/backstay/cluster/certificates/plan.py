@@ -127,7 +127,7 @@ def _make_plan(wish: PkiOptions, now: datetime) -> PkiPlan:
             and not kind.is_authority
         ):
             kept = _kept(kind, found, wish.directory, has_key=key is not None)
-            names = tuple(dict.fromkeys([*kept.hosts, *(wish.hosts if kind.for_servers else ())]))
+            names = tuple(dict.fromkeys([*kept.hosts, *map(_checked_host, wish.hosts if kind.for_servers else ())]))
             planned.append(replace(kept, action=Action.RENEW, hosts=names, not_before=now - BACKDATED, not_after=end))
             continue
         if found is not None:
