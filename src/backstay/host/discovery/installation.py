@@ -12,6 +12,7 @@ from pathlib import Path
 from backstay.errors import BackstayError
 from backstay.errors.findings import Finding
 from backstay.etcd.connection_options import Credentials
+from backstay.host.discovery.urls import initial_cluster
 
 
 class InstallationKind(Enum):
@@ -139,7 +140,7 @@ class Installation:
     @property
     def member_count(self) -> int:
         """The number of members in `--initial-cluster`. The cluster may have grown since it was bootstrapped."""
-        return max(1, self.flags.get("initial-cluster", "").count("="))
+        return max(1, len({name for name, _ in initial_cluster(self.flags)}))
 
     def __str__(self) -> str:
         return f"{self.kind.value} ({self.found_in})"

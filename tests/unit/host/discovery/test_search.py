@@ -1,5 +1,6 @@
 """Discovery over scratch roots: each way of running etcd is found, understood, and chosen by rule."""
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -368,3 +369,11 @@ def test_a_negative_number_after_a_space_is_the_value_of_a_flag() -> None:
     """`--quota-backend-bytes -1` switches the quota off."""
     words = ["--quota-backend-bytes", "-1", "--force-new-cluster", "--name", "one"]
     assert etcd_flags.of_words(words) == {"quota-backend-bytes": "-1", "force-new-cluster": "true", "name": "one"}
+
+
+def test_a_member_with_two_peer_urls_is_counted_once(host: Host) -> None:
+    chosen = host.kubeadm().find().chosen
+    assert chosen is not None
+    urls = "one=https://10.0.0.10:2380,one=https://127.0.0.1:2380"
+    assert replace(chosen, flags={"initial-cluster": urls}).member_count == 1
+    assert replace(chosen, flags={"initial-cluster": f"{urls},two=https://10.0.0.11:2380"}).member_count == 2
