@@ -62,6 +62,7 @@ _PARAMETERS = {
     "gs": {"endpoint", "allow-http", "ca"},
 }
 _URL = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*://")
+_DISPLAYED = re.compile(r"(?P<folder>(?:s3|gs|az)://.*) (?:at (?P<endpoint>https?://\S+)|in account (?P<account>\S+))")
 _IN_A_SCRIPT = "(in a script, check that all shell variables are set)"
 _VARIABLE_PREFIXES = {"s3": ("AWS_",), "az": ("AZURE_",), "gs": ("GOOGLE_", "CLOUDSDK_"), "sftp": ("BACKSTAY_SFTP_",)}
 _CONTAINERS = {"s3": "bucket", "az": "container", "gs": "bucket"}
@@ -98,6 +99,19 @@ def parse_location(text: str, *, has_foreign_names: bool = False) -> Location:
     except errors.BackstayError as problem:
         problem.where = problem.where or _without_secrets(text)
         raise
+
+
+def as_argument(displayed: str, file: str = "") -> str:
+    """Convert a store's location, as it is displayed in messages, to the form that commands accept. If `file` is given,
+    return the location of that file in the store.
+    """
+    folder, mark, parameters = displayed.partition("?")
+    if found := _DISPLAYED.fullmatch(displayed):
+        folder = found["folder"]
+        mark = "?"
+        parameters = f"endpoint={found['endpoint']}" if found["endpoint"] else f"account={found['account']}"
+    path = f"{folder.rstrip('/')}/{file}" if file else folder
+    return f"{path}{mark}{parameters}"
 
 
 def _without_secrets(text: str) -> str:

@@ -26,6 +26,7 @@ from backstay.formats.comparison import NOT_COMPARED, Comparison, ComparisonResu
 from backstay.history.fingerprint_file import decoding_json, encode_fingerprint, read_fingerprint, read_header
 from backstay.runtime import file_status
 from backstay.text.values import MemberId
+lazy from backstay.blobs.location import as_argument
 lazy from backstay.formats.deletion import MassDeletion
 lazy from backstay.formats.membership import Member
 lazy from backstay.history.breaks import Break, find_break
@@ -106,7 +107,9 @@ class LastBackup:
     @property
     def address(self) -> str:
         """The value to pass to `--from` to select this backup. In a repository, a backup's name is its ID."""
-        return f"{self.location}@{self.id}" if self.name == self.id else f"{self.location.rstrip('/')}/{self.name}"
+        return (
+            f"{as_argument(self.location)}@{self.id}" if self.name == self.id else as_argument(self.location, self.name)
+        )
 
     def is_of_same_etcd(self, earlier: LastBackup) -> bool:
         """Check whether this backup was taken from the same etcd as `earlier`, even if that etcd has since lost its

@@ -237,3 +237,16 @@ def test_a_secret_that_contains_a_delimiter_is_not_quoted(text: str) -> None:
     with pytest.raises(errors.LocationInvalid) as caught:
         parse_location(text)
     assert "sesame" not in f"{caught.value} {caught.value.where} {caught.value.why}"
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("s3://bucket/a?endpoint=https://s3.example", "s3://bucket/a/one.db?endpoint=https://s3.example"),
+        ("az://container/a?account=name", "az://container/a/one.db?account=name"),
+        ("/mnt/look at this", "/mnt/look at this/one.db"),
+    ],
+)
+def test_a_displayed_location_can_be_used_in_a_suggested_command(text: str, expected: str) -> None:
+    environment = {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret", "AZURE_STORAGE_KEY": "c2VzYW1l"}
+    assert location.as_argument(open_store(text, environment).location, "one.db") == expected

@@ -25,6 +25,7 @@ from backstay.history.holds import (
 )
 from backstay.history.last_backups import LastBackup, LastBackups
 from backstay.policy.plain_retention import Whose
+lazy from backstay.blobs.location import as_argument
 
 
 def read_hold(destination: Destination, backup: str) -> HoldFile:
@@ -71,12 +72,6 @@ def by_name(cluster: Origin) -> Origin:
     wiped or restored etcd may have a new cluster ID, but its name in backstay.toml does not change.
     """
     return Origin(name=cluster.name) if cluster.name else cluster
-
-
-def address_of(destination: Destination, backup: str) -> str:
-    """Return the location of `backup` in the form accepted by `--from`."""
-    folder, mark, parameters = destination.store.location.partition("?")
-    return f"{folder.rstrip('/')}/{backup}{mark}{parameters}"
 
 
 class PlainDeletionHolds:
@@ -136,7 +131,7 @@ def _open_hold(destination: Destination, backup: str, hold: HoldFile, kept: Kept
     what = BreakKind.KEYS_LOST.description if hold.is_suspicion else "etcd was wiped, restored or reverted"
     return OpenHold(
         backup=backup,
-        source=address_of(destination, backup),
+        source=as_argument(destination.store.location, backup),
         evidence=f"backup {backup} is on hold: after it was taken, {what}",
         is_suspicion=hold.is_suspicion,
         has_most_keys_back=hold.has_most_keys_back,
@@ -160,7 +155,7 @@ def _kept(
     deletion = host.deletions.summary(backup) if host is not None else None
     return KeptBackup(
         name=backup,
-        source=address_of(destination, backup),
+        source=as_argument(destination.store.location, backup),
         since=times[backup],
         until=times[following],
         kind=kind,
