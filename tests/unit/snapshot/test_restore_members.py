@@ -37,6 +37,7 @@ def test_a_name_may_come_with_several_urls() -> None:
         ("default", "URL scheme must be http, https, unix, or unixs: "),
         ("default=ftp://localhost:1", "URL scheme must be http, https, unix, or unixs: ftp://localhost:1"),
         ("default=http://localhost", 'URL address does not have the form "host:port": http://localhost'),
+        ("default=http://[foo]:2380", "URL address is not valid: http://[foo]:2380"),
         ("default=http://localhost:2380/x", "URL must not contain a path: http://localhost:2380/x"),
         ("a=http://h:1,b=http://h:1", "initial cluster a=http://h:1,b=http://h:1 has duplicate url"),
     ],

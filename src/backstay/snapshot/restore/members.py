@@ -143,7 +143,11 @@ def checked_url(url: str) -> str:
         return url
     if not _HOST_AND_PORT.fullmatch(host.rpartition("@")[2]):
         raise _refused(f'URL address does not have the form "host:port": {url}', url)
-    if path or rest.endswith("/") or urlsplit(url).query or urlsplit(url).fragment:
+    try:
+        parts = urlsplit(url)
+    except ValueError as problem:
+        raise _refused(f"URL address is not valid: {url}", url) from problem
+    if path or rest.endswith("/") or parts.query or parts.fragment:
         raise _refused(f"URL must not contain a path: {url}", url)
     return url
 
