@@ -52,7 +52,7 @@ class Backup(Closing, Mapping[str, JsonObject]):
 
     A backup that is not closed explicitly is closed when it is garbage collected. An active iterator keeps it open.
 
-    Values that are not Kubernetes objects are wrapped: `{"$text": ...}` for text such as `compact_rev_key`, and
+    Non-Kubernetes values are normally wrapped: `{"$text": ...}` for text such as `compact_rev_key`, and
     `{"$problem": ...}` for values that cannot be decrypted or decoded. Use `select` to also get the encoding, size and
     revisions.
     """
@@ -138,7 +138,7 @@ class Backup(Closing, Mapping[str, JsonObject]):
         return older
 
     def history(self, key: str) -> Iterator[Version]:
-        """Yield every stored revision of a key, oldest first. The iterator is empty if the key never existed."""
+        """Yield a key's stored revisions up to `revision`, oldest first. The iterator is empty if there are none."""
         for past in self._objects.history(key_bytes(key)):
             yield Version(past.revision, _shown(past.object) if past.object is not None else None)
 

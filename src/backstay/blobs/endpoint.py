@@ -42,7 +42,7 @@ def is_plain_http(endpoint: str, parameters: Mapping[str, str]) -> bool:
 
 
 def first_of(environment: Mapping[str, str], *names: str) -> str:
-    """Return the value of the first of the named environment variables that is set, or an empty string if none is."""
+    """Return the first non-empty value of the named environment variables, or an empty string if there is none."""
     return next((environment[name] for name in names if environment.get(name)), "")
 
 

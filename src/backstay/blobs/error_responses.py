@@ -206,7 +206,7 @@ def _status(text: str) -> int:
 
 
 def _reason(text: str) -> str:
-    """Return the server's error message, or otherwise the first line of obstore's error, which describes the request."""
+    """Return the server's error message, or otherwise the cause extracted from obstore's error."""
     code = code_of(text)
     message = re.search(r"<Message>([^<]{1,200})", text)
     if code:

@@ -9,7 +9,7 @@ missing driver.
     arn:aws:s3:::bucket/etcd      s3://bucket/etcd
 
 Without these checks, each location on the left would be treated as a local directory and backups would never leave the
-host. This module is imported only after a failure or for a location that resembles one of these.
+host. This module is imported only after a failure or for a location that might be a mistake.
 """
 
 import os

@@ -6,8 +6,8 @@ wrappers (`retry`, `rate_limit`, `read_only`, `cache`) all implement this interf
 service.
 
 All methods are thread-safe and validate names with `check_name`. They raise the `STORAGE_*` and `BLOB_*` errors
-declared in `backstay.errors`. If an error is `retryable`, the same call may succeed later. Drivers do not retry calls
-that modify data, which is left to the `retry` wrapper.
+declared in `backstay.errors`. If an error is `retryable`, the same call may succeed later. Drivers normally leave
+retries to the `retry` wrapper.
 """
 
 import re
@@ -32,7 +32,7 @@ type Bytes = bytes | bytearray | memoryview
 type Content = Bytes | Iterator[bytes] | Callable[[], Iterator[bytes]]
 """The content of a blob: bytes, a single-use stream, or a function that returns a new stream on each call.
 
-Only bytes and functions can be resent after a failure. `put` does not catch exceptions raised by the stream.
+Only bytes and functions can be resent after a failure. Drivers propagate exceptions raised by the stream.
 """
 
 type Chunks = Generator[bytes]

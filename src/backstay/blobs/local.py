@@ -2,16 +2,15 @@
 blob's name.
 
 A blob is first written and synced to a hidden file named `.part-` plus a random token. With `create_only`, it is then
-hard-linked to its final name, which fails if the name exists. Otherwise, it is renamed. Finally, the directory is
-synced. A writer holds a lock on its hidden file. If the writer is killed, the next process that writes to that
+normally hard-linked to its final name, which fails if the name exists. Otherwise, it is renamed. Finally, the directory
+is synced. A writer holds a lock on its hidden file. If the writer is killed, a later process that writes to that
 directory deletes the file.
 
 An object lock is stored as an expiry date in a hidden file named `.until-` plus the blob's name. The lock is advisory,
 so a user with shell access can still delete the blob (docs/decisions/0051).
 
 The driver never creates the root directory, because files would be written to the system disk if the backup disk were
-not mounted. Symlinks are not treated as blobs, and listings do not follow them. All durable writes go through
-`durable.Disk`.
+not mounted. Symlinks are not treated as blobs, and listings do not follow them. Data is written through `durable.Disk`.
 """
 
 import contextlib

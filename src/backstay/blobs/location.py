@@ -8,8 +8,8 @@
     gs://bucket/prefix                                            a Google Cloud Storage bucket
     sftp://user@host:2222/srv/backups                             an SFTP directory; `/~/` is the home directory
 
-Locations never contain secrets. Credentials and other settings come from the mapping passed to `open_store`, which for
-the CLI is the process environment:
+Locations never contain secrets. Credentials and other settings come from the environment variables passed to
+`open_store`:
 
 * S3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN`, `AWS_REGION`, `AWS_DEFAULT_REGION`,
   `AWS_ENDPOINT_URL_S3`, `AWS_ENDPOINT_URL`, `AWS_USE_FIPS_ENDPOINT`, `AWS_USE_DUALSTACK_ENDPOINT` and `AWS_CA_BUNDLE`.

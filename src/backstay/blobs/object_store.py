@@ -1,13 +1,13 @@
 """Shared code for the obstore-based drivers: requests, multipart uploads, listings and error handling.
 
-A blob of up to `SINGLE_REQUEST_BYTES` is uploaded in a single PUT request, which is atomic and durable. The request can
-be conditional: `mode="create"` adds `If-None-Match: *` or `x-goog-if-generation-match: 0`. Multipart uploads cannot be
-conditional, so `put` rejects a larger blob if `create_only` is true. Otherwise, it streams the blob in parts, holding
-`PARTS_AT_ONCE` parts in memory. An interrupted upload does not create or change the object. See `s3`, `azure` and `gcs`
+A blob of up to `SINGLE_REQUEST_BYTES` is uploaded in a single PUT request, which is atomic. The request can be
+conditional: `mode="create"` adds `If-None-Match: *` or `x-goog-if-generation-match: 0`. Multipart uploads cannot be
+conditional, so `put` rejects a larger blob if `create_only` is true. Otherwise, it streams the blob in parts, sending
+`PARTS_AT_ONCE` parts at a time. An interrupted upload does not create or change the object. See `s3`, `azure` and `gcs`
 for what happens to the uploaded parts.
 
 Drivers pass every option explicitly, because obstore would otherwise read it from the environment. This module retries
-only individual parts of an upload, and `RetryingStore` retries all other requests.
+the requests of a multipart upload, and `RetryingStore` retries most other requests.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -58,7 +58,7 @@ _CONNECT = timedelta(seconds=10)
 _SILENCE = timedelta(minutes=15)
 _WHOLE = timedelta(hours=12)
 RESPONSE_SECONDS = 20.0
-"""The response timeout for a request without a body. Including retries, a request to a hung server fails within two minutes."""
+"""The response timeout for get, stat and delete. Including retries, such a request to a hung server fails within two minutes."""
 _PAGE_SECONDS = 120.0
 _SLOWEST_BYTES_PER_SECOND = 4096
 """The throughput of each of the `READS_AT_ONCE` concurrent transfers on the slowest supported link."""

@@ -36,8 +36,8 @@ READING_ONE_COPY = _BEFORE_TYPE | {
     "check", "drill", "keys", "kit", "kube audit", "kube counts", "kube lost", "kube shell", "kube top", "kube tree",
     "recipient list", "recipient test", "restore", "restore-keys", "retention plan", "show", "verify",
 }  # fmt: skip
-"""The commands that read only the first configured repository by default. The `recipient` commands actually read the
-other repositories too, but treating them like the rest is harmless.
+"""The commands that are treated as reading the first configured repository by default. Many of them may read the other
+repositories too, but that is harmless.
 """
 USING_ALL_COPIES = frozenset(("backup", "hold list", "list"))
 

@@ -1,8 +1,8 @@
 """The click classes for backstay's commands: groups that import commands lazily, and commands whose help has sections
 and examples.
 
-`app.py` builds the command tree. Command modules use `own_command` from `context.py`, or `etcd_command`. This module
-does not define any specific command.
+`app.py` builds the command tree. Command modules use decorators such as `own_command` in `context.py`. This module does
+not define any specific command.
 """
 
 import copy

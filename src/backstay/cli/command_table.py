@@ -1,7 +1,7 @@
 """The table of all commands, with each command's help section, summary and module.
 
-`command_groups.py` builds the command tree from this table and imports a command's module only when the command runs or
-shows its help. This module must therefore not import other backstay modules. The `ctl` commands have their own table in
+`command_groups.py` builds the command tree from this table and imports a command's module only when it is needed. This
+module must therefore not import other backstay modules. The `ctl` commands have their own table in
 `commands/ctl/command_table.py`.
 """
 
@@ -88,7 +88,7 @@ WRITES: dict[str, tuple[str, ...]] = {
     "kube export": ("--output",),
     "kube audit": ("--remedy",),
 }
-"""The options and arguments of each command that specify an output path. They reject `-` and output format names."""
+"""The options and arguments of each command that specify an output path. Most reject `-` and output format names."""
 
 
 def _section(section: Section, *rows: tuple[str, str, str]) -> Iterator[CommandRow]:

@@ -9,8 +9,8 @@
       log: the diagnostic log, if the command keeps one
       code: some-code (backstay explain some-code)
 
-With `--log-format json` or `-o json`, the error is printed as a single-line JSON object. A traceback is shown only for
-unexpected exceptions, and only in JSON output or with `--debug` or `BACKSTAY_DEBUG`.
+With `--log-format json` or `-o json`, the error is normally printed as a single-line JSON object. A traceback is shown
+only for unexpected exceptions, and only in JSON output or if debugging is enabled.
 """
 
 import errno
@@ -64,9 +64,7 @@ _KIND_BY_ERRNO: Mapping[int, type[errors.BackstayError]] = {
 _SECRET_KEY = re.compile(r"AGE-SECRET-KEY-1\w|PRIVATE KEY-----")
 _ABOUT_FILES = (errors.SourceUnreadable, errors.TargetUnwritable, errors.InputOutput)
 _UNDECODED = "surrogates not allowed"
-"""Part of the error that Python raises when a command-line argument is not valid UTF-8. Only paths are allowed to
-contain such bytes.
-"""
+"""Part of the error that Python raises when it encodes a command-line argument that is not valid UTF-8."""
 
 
 def describe(failure: BaseException) -> BackstayError:

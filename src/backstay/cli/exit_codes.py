@@ -1,12 +1,12 @@
 """Exit statuses for the commands that emulate etcd's tools, used by `error_handler.py`.
 
-The values were observed with etcdctl and etcdutl 3.5.1, 3.5.35, 3.6.16 and 3.7.3, which all behave the same:
+The values were observed with etcdctl and etcdutl 3.5.1, 3.5.35, 3.6.16 and 3.7.3. In all of them, most commands use:
 
 * 128 for a wrong number of arguments, conflicting flags or an unusable certificate file
 * 1 for an unknown flag or an invalid value
 * 4 for an unsupported `-w` format
 
-For other failures, the status depends on the command.
+For other failures, the status varies by command.
 """
 
 from dataclasses import dataclass

@@ -105,8 +105,8 @@ class CompletedArgument(click.Argument):
         super().__init__(*args, **{**attributes, "required": False}, callback=self._require)
 
     def complete(self, ctx: click.Context, words: list[Word]) -> list[Word]:
-        """Infer the value of this argument and return the command line with the value filled in. If the value cannot be
-        inferred, return the command line unchanged.
+        """Infer the value of this argument and return the command line with the value filled in. If that is not
+        possible, leave the argument out or raise an error.
         """
         raise NotImplementedError
 

@@ -1,7 +1,7 @@
 """Renders command help. `--help` fits in 50 lines of 80 columns, and `--help-all` shows everything.
 
-Both pages show the examples near the top. The short page lists as many options as fit, giving priority to those used in
-the examples and then to the command's own options.
+Both pages show the examples near the top. The short page lists as many common options as fit, giving priority to
+required options and those used in the examples.
 """
 
 import inspect

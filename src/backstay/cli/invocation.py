@@ -1,7 +1,7 @@
 """Holds the state of one CLI invocation: its environment variables and the running command.
 
-`app.run` stores an `Invocation` in click's context, and commands retrieve it with `current()`. Commands read
-environment variables only through this object so that tests can override them.
+`app.run` stores an `Invocation` in click's context, and commands retrieve it with `current()`. Commands should read
+environment variables through this object so that tests can override them.
 """
 
 import os

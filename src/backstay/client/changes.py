@@ -1,5 +1,5 @@
-"""Iterates over the changes from an etcd watch. Events are read ahead in the background, so the watch keeps up even
-while the caller is not iterating.
+"""Iterates over the changes from an etcd watch. Events are read ahead in the background, up to a size limit, even while
+the caller is not iterating.
 """
 
 import math
@@ -17,7 +17,7 @@ from backstay.etcd.recipes.lock_and_election import WaitTimeout
 from backstay.etcd.threads import Event, Worker
 
 _BUFFER_BYTES = 4 << 20
-"""The maximum size of the buffered events. When the buffer is full, reading pauses and later changes remain in etcd."""
+"""The size of the buffered events at which reading pauses, leaving later changes in etcd."""
 _EVENT_COST = 300
 """The memory overhead of a buffered event in bytes, excluding its key and values."""
 _READER_CHECK_SECONDS = 10.0

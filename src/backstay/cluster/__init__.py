@@ -1,6 +1,6 @@
 """Manages real etcd clusters: their members, their certificates and the etcd processes that backstay starts.
 
-This package is used by `restore`, `recover`, `doctor` and the labs. It does not handle backups.
+This package is used by `drill`, `recover`, `doctor` and the labs. It does not handle backups.
 """
 
 __all__ = ["MOST_MEMBERS"]

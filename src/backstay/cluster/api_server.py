@@ -1,7 +1,7 @@
 """Determines which etcd instance on a host the API server uses, based on its configured endpoints.
 
-A recovery stops the API server only when recovering that instance, and `doctor` reports on the API server only for that
-instance.
+A recovery normally stops the API server only when recovering that instance, and `doctor` normally reports on it only
+for that instance.
 """
 
 import re

@@ -220,7 +220,7 @@ def _numeric(urls: set[str]) -> set[str]:
 
 
 def _why_no_url(url: str) -> str:
-    """Return the reason why etcd would reject the format of `url`, or an empty string if it is valid."""
+    """Return a known reason why etcd would reject the format of `url`, or an empty string."""
     if url.startswith("unix"):
         return ""
     if "://" not in url:

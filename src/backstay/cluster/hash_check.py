@@ -73,8 +73,8 @@ def agreed(
 
 
 def _answers(clients: Mapping[str, Client], promise: HashPromise | None) -> dict[str, HashPromise]:
-    """Return each member's HashKV. The hashes are computed at the same revision as the expected hash (`promise`), or at
-    the latest revision if there is no expected hash.
+    """Return each member's HashKV. The hashes are normally computed at the revision of the expected hash (`promise`),
+    or at the latest revision if there is no expected hash.
     """
     revision = promise.revision if promise is not None else _newest(next(iter(clients.values())))
     return {name: _hash(client, revision) for name, client in clients.items()}

@@ -28,7 +28,7 @@ class Reach(IntEnum):
 
 
 class Attempt(NamedTuple):
-    """The result of a connection attempt. `why` is the operating system's error message if it failed."""
+    """The result of a connection attempt. `why` is the error message if it failed."""
 
     reach: Reach
     why: str = ""

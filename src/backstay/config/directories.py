@@ -21,7 +21,7 @@ def file_of_cluster(config: str, cluster: str) -> Path | None:
     """Return the configuration file in the directory `config` that defines `cluster`. Return None if `config` is not a
     directory or no cluster is given.
 
-    Raise `Usage` unless exactly one file defines the cluster. Errors from `load` are propagated.
+    Raise an error unless exactly one file defines the cluster. Errors from `load` propagate.
     """
     if not config or not cluster or not file_status.is_dir(Path(config)):
         return None

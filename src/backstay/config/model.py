@@ -1,4 +1,4 @@
-"""The typed, validated contents of `backstay.toml`. Each field's metadata declares the corresponding setting."""
+"""The typed, validated contents of `backstay.toml`. Settings are declared in the fields' metadata."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -27,8 +27,8 @@ class RepositoryEntry:
       short.
     * `keep` overrides the tier's retention period for this destination.
     * `lock` makes the storage backend refuse deletions until the retention period ends.
-    * `requires_copy` allows a backup to be deleted only if another of the cluster's repositories has a verified copy,
-      or if it is older than the tier's `keep`.
+    * `requires_copy` keeps a scheduled backup until another of the cluster's repositories has a verified copy, or until
+      it is older than the tier's `keep`.
     """
 
     name: str

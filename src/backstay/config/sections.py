@@ -1,6 +1,6 @@
 """Converts the tables of `backstay.toml` into a `Configuration`.
 
-Parsing continues after an error. An invalid value is reported once and skipped, without further errors for the values
+Parsing continues after an error. An invalid value is reported and skipped, normally without further errors for values
 that depend on it.
 """
 
@@ -270,7 +270,7 @@ class DocumentReader:
 
 
 def location_key(location: str) -> tuple[object, ...]:
-    """Return a normalised key that is the same for equivalent spellings of a storage location."""
+    """Return a normalised key that is the same for most spellings of a storage location."""
     where = parse_location(location)
     other = tuple(where.parameters.get(parameter, "") for parameter in ("endpoint", "account"))
     return (where.scheme, where.host, where.port, where.path.rstrip("/"), *other)

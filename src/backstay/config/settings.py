@@ -1,9 +1,9 @@
-"""Declares backstay.toml settings as dataclass fields, each with a function that parses its value.
+"""Declares most backstay.toml settings as dataclass fields, each with a function that parses its value.
 
     watch: bool = field(default=True, metadata=setting(values.flag))
 
-The known keys, the required keys and the Helm chart's schema (`python -m tools.chart_schema`) are all derived from
-these declarations.
+The known keys, most required keys and the Helm chart's schema (`python -m tools.chart_schema`) are derived from the
+declared settings.
 """
 
 import dataclasses
@@ -17,7 +17,7 @@ _SCHEMAS: dict[Reader, Schema] = {}
 
 
 class Setting(NamedTuple):
-    """A setting in a configuration table. `read` converts its value, or raises `Wrong` if it is invalid."""
+    """A setting in a configuration table. `read` converts its value and may raise `Wrong` or `Wrongs`."""
 
     read: Reader
     is_required: bool = False

@@ -1,4 +1,4 @@
-"""Generates an initial `backstay.toml` and edits existing ones. The caller validates the text before saving it."""
+"""Generates an initial `backstay.toml` and edits existing ones. It does not validate the resulting text."""
 
 import functools
 import operator

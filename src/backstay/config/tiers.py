@@ -4,7 +4,7 @@
 * Retention: `keep` (a duration or rules) and counts such as `keep_last` and `keep_daily`. A backup is kept if any of
   them keeps it.
 * Objectives: `rto` and `rpo`. If `schedule` is set and `rpo` is omitted, the RPO is derived from the schedule.
-* Defaults: `like` names a built-in tier that supplies any omitted values.
+* Defaults: `like` names a built-in tier to use as a starting point.
 """
 
 from collections.abc import Mapping

@@ -1,4 +1,5 @@
-"""Parses individual values in `backstay.toml`. Each parser raises `Wrong` with a suggested fix if the value is invalid.
+"""Parses individual values in `backstay.toml`. For an invalid value, a parser raises `Wrong` or `Wrongs` with a
+suggested fix.
 
 Error messages avoid quoting values that look like secrets.
 """
@@ -316,8 +317,8 @@ def pushgateway(value: object) -> str:
 
 
 def _without_variable(written: str, checked: str) -> str:
-    """Raise `Wrong` if a configured value contains an environment variable, and otherwise return it unchanged. backstay
-    does not expand variables, so backups would be written to a path with that literal name.
+    """Raise `Wrong` if a configured value contains a placeholder like `$HOST`, and otherwise return it unchanged.
+    backstay does not expand variables, so backups would be written to a path with that literal name.
 
     As an exception, the value is accepted if that literal path (`checked`) already exists, because earlier backstay
     versions may have stored backups and signing keys there.
@@ -335,8 +336,8 @@ def _why_relative(written: str) -> str:
 
 
 def _as_absolute(written: str, usual: str) -> str:
-    """Suggest the absolute path that a relative path probably means. `~` and `$HOME` are expanded, and other paths are
-    placed under `usual`.
+    """Suggest the absolute path that a relative path probably means. `~` and variables are expanded, and other paths
+    are placed under `usual`.
     """
     plain = os.path.expanduser(os.path.expandvars(written.replace("\0", "").strip().strip("\"'")))
     if "$" in plain:

@@ -70,7 +70,7 @@ class Guard:
         return None
 
     def admission(self, request: Request) -> Response | None:
-        """Handle a login link. Return a redirect if the link's token is valid or the visitor is already logged in.
+        """Handle a login link. Return a redirect if it is a GET with a valid token or if the visitor is logged in.
         Return None for any other request.
 
         The session cookie is set only on the console's own host name, so a valid link with a different host name is

@@ -40,7 +40,7 @@ class Backup:
     added_bytes: int = 0
     """The number of stored bytes that this backup does not share with any earlier backup in the list."""
     stored_bytes: int = 0
-    """The total number of stored bytes that a restore reads, most of which are shared with other backups."""
+    """The total number of stored bytes that a restore reads, including any shared with other backups."""
     writer: str = ""
     """The label of the host that took the backup."""
     source: Mapping[str, str] = field(default_factory=dict, compare=False)

@@ -47,9 +47,7 @@ The link only helps the user find the deleted keys; it does not affect the healt
 
 
 class Headline(NamedTuple):
-    """The headline for a cluster. `backup` is the backup that it describes, and `code` is the code of the problem that
-    it mentions, if any.
-    """
+    """The headline for a cluster. `backup` is the backup that it describes, and `code` may identify a problem with the backups."""
 
     sentence: str
     backup: Backup | None = None

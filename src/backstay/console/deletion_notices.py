@@ -20,7 +20,7 @@ from backstay.text.plural import counted
 
 
 def reaches_etcd(site: Site, dataset: Dataset) -> bool:
-    """Check whether this cluster's etcd responded to the most recent check from this host."""
+    """Check whether this cluster's etcd passed the most recent check from this host."""
     status = site.status_of(dataset)
     if status is not None and status.deletions is not None:
         return not status.deletions.not_compared

@@ -1,5 +1,5 @@
-"""Loads the version history for an object's page. For a repository, the history covers all retained backups and extends
-to the running etcd.
+"""Loads the version history for an object's page. For a repository, the history covers the readable backups and, if
+possible, the running etcd.
 """
 
 import functools

@@ -179,8 +179,8 @@ def _sorted(
 
 
 def _begin(index: Index, ordered: Sequence[int], after: bytes) -> int:
-    """Return the position at which a page starts, which is just after the key given in `after`. If that key no longer
-    exists, start after the key that precedes it.
+    """Return the position at which a page starts, which is normally just after the key given in `after`. If that key is
+    no longer listed, the position may be 0.
     """
     row = bisect_right(range(len(index)), after, key=index.key) - 1
     return ordered.index(row) + 1 if after and row in ordered else 0

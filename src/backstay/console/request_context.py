@@ -41,7 +41,7 @@ class Moment(NamedTuple):
     """A point in time selected by the user.
 
     `at` is the value for `--at`. It is empty if the source is not a repository, and `LIVE` when the running etcd is
-    being compared with another source. A `revision` of 0 means the latest revision of the source or backup.
+    being compared with another source. A `revision` of 0 means the latest revision, unless `at` names one.
     """
 
     at: str = ""
@@ -168,8 +168,8 @@ class Visit:
     def moment_of(self, name: str, revision: int = 0) -> Moment:
         """Return the point in time given by the query parameter `name`, defaulting to the latest saved state.
 
-        If the value is not a permanent name such as `ID` or `ID@REVISION`, raise `RedirectRequired` to send the browser
-        to the permanent URL.
+        A value such as a relative time or a tag normally raises `RedirectRequired` to send the browser to the permanent
+        URL.
         """
         wanted = self.given(name)
         if wanted == LIVE and name in ("from", "to"):
@@ -222,8 +222,8 @@ class Visit:
         wrote this version, and `versions` lists the revisions of all versions of the key, oldest first.
 
         etcd may have compacted `revision` while this version was still current, so reading at exactly that revision can
-        fail. This method therefore prefers a backup that was taken while the version was current, and otherwise falls
-        back to a later revision.
+        fail. This method therefore prefers a backup that was taken while the version was current, and may otherwise use
+        a later revision.
         """
         if not self.dataset.is_repository:
             return Moment("", max(revision, compacted))
@@ -355,7 +355,7 @@ class Visit:
 
     def complete(self, words: Words) -> Words:
         """Append the options that a command needs to open this dataset. `--show-secrets` is added if the console was
-        started with it and the command would otherwise redact Secrets.
+        started with it and the command supports that option.
         """
         cluster = (
             ("--cluster", self.dataset.cluster) if self.dataset.is_repository and len(self.site.datasets) > 1 else ()
@@ -453,7 +453,7 @@ class Visit:
         return self.here(**{name: moment.name})
 
     def _chosen(self, name: str, wanted: str) -> Moment:
-        """Resolve an `--at` value such as a time, tag or revision, and redirect to the permanent URL of the selected state."""
+        """Resolve an `--at` value such as a time, tag or revision, and normally redirect to the state's permanent URL."""
         try:
             state = self.site.saved_state(self.dataset, wanted)
         except errors.PointNotFound as problem:

@@ -26,7 +26,7 @@ def object_back(visit: Visit, identity: Identity, moment: Moment, *, overwrites:
 
 
 def objects_back(visit: Visit, namespace: str, moment: Moment) -> str:
-    """Return the command that restores all missing objects in `namespace`, or in the whole cluster if `namespace` is empty."""
+    """Return the command that restores missing objects in `namespace`, or in the whole cluster if `namespace` is empty."""
     return _kube_restore(visit, moment, *(("-n", namespace) if namespace else ()))
 
 

@@ -38,11 +38,11 @@ WITHOUT_NAMESPACE = "-"
 class Found(NamedTuple):
     """The result of a search.
 
-    * `rows`: the matching rows of the key index, best match first.
+    * `rows`: the matching rows of the key index, ranked for most name searches.
     * `counts`: the number of matches per kind and namespace. A name search may also count matches outside the selected
       filters.
-    * `places`: for a value search, the field path and value that matched in each row.
-    * `deleted`: the matching objects that no longer exist.
+    * `places`: for a value search, the location and text of each row's match.
+    * `deleted`: matching objects that no longer exist.
     """
 
     rows: Sequence[int]

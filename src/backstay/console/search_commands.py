@@ -18,15 +18,15 @@ _NAMED = 10
 
 
 def list_words(visit: Visit, kind: str, *options: str) -> Words:
-    """Return the command that lists all objects of `kind`, or that counts the objects of each kind if `kind` is empty."""
+    """Return the command that lists the objects of `kind`, or that counts the objects of each kind if `kind` is empty."""
     if not kind:
         return visit.command("kube", "counts", "SOURCE", *_where(visit))
     return visit.command("kube", "get", "SOURCE", *(_where(visit) or ("-A",)), *options, given=(kind,))
 
 
 def search_words(visit: Visit, question: Question, found: Found) -> Words:
-    """Return the `kube search` command that best approximates a console search. That command takes a single search
-    string and matches it against names and values.
+    """Return the command that best approximates a console search. This is normally `kube search`, which matches a
+    single search string against names and values.
     """
     named = next(iter(question.kinds), "")
     kind, rest = visit.given("kind") or named, [word for word in question.words if word != named]

@@ -38,7 +38,7 @@ class Condition(NamedTuple):
 
     @property
     def needed_text(self) -> str:
-        """A substring that every matching object must contain, or an empty string if there is none."""
+        """A substring that a matching object normally contains, or an empty string if there is none."""
         return self.label.values[0] if self.label.operator == "In" and len(self.label.values) == 1 else ""
 
     def fits(self, item: JsonObject) -> bool:

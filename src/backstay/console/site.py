@@ -1,8 +1,8 @@
 """The data shown by the console: one `Dataset` for each cluster in a repository, or for a file, directory or running
 etcd.
 
-The list of backups is cached for `FRESH_SECONDS`, and refreshing it does not open any backup. Pages that display the
-list check for new backups on every request.
+The list of backups is cached for `FRESH_SECONDS`, and refreshing it does not open any backup. The Backups page
+refreshes the list if it is more than a second old.
 """
 
 import threading
@@ -293,9 +293,7 @@ class Site:
             return (), status
 
     def status_of(self, dataset: Dataset) -> ClusterStatus | None:
-        """Return a dataset's backup objectives and findings, or None if it is not a repository. Errors from opening the
-        repository are propagated.
-        """
+        """Return a dataset's backup objectives and findings, or None if it is not a repository."""
         if not dataset.is_repository:
             return None
         with dataset.lock:  # The lock makes a page wait for the preload that began at startup instead of repeating it.
@@ -318,9 +316,7 @@ class Site:
         return "" if file is None else str(file)
 
     def members(self) -> list[MemberHealth]:
-        """Return the members of the running etcd cluster. This works without quorum because no keys are read.
-        Connection errors are propagated.
-        """
+        """Return the members of the running etcd cluster. This works without quorum. Connection errors are propagated."""
         with self._sources.connect(SilentReporter()) as client:
             return members_of(client)
 

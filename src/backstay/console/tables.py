@@ -1,4 +1,4 @@
-"""Tables of objects with the same columns as `kubectl get`, and the sort order of their cells."""
+"""Tables of objects with columns based on `kubectl get`, and the sort order of their cells."""
 
 import re
 from collections.abc import Iterator, Sequence

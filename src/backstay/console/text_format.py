@@ -14,7 +14,7 @@ _HIDDEN = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u200b-\u200f\u2028-\u202e\u20
 
 
 def visible(value: Any) -> Any:
-    r"""Replace control characters and bidirectional formatting characters in a string with escapes such as `\x1b`."""
+    r"""Replace most control and bidirectional formatting characters in a string with escapes such as `\x1b`."""
     if not isinstance(value, str) or isinstance(value, Markup):
         return value
     return _HIDDEN.sub(lambda found: found[0].encode("unicode_escape", "surrogatepass").decode(), value)

@@ -1,5 +1,4 @@
-"""Build the URLs of console pages. Every console link is built here, which ensures that no link points to another
-server.
+"""Build the URLs of console pages as paths, so that the links do not point to another server.
 
 For example, `address("shop", "objects", at="2026-12-23T12:00:00Z",
 ns="production")` returns `/shop/objects?at=2026-12-23T12:00:00Z&ns=production`.

@@ -1,5 +1,5 @@
-"""Read identity files that contain age or SSH private keys. If a file contains another kind of key, the error reports
-which kind it is. The supported formats are:
+"""Read identity files that contain age or SSH private keys. For some other kinds of key, the error reports which kind
+was found. The supported formats are:
 
 * `AGE-SECRET-KEY-1...`, as written by age-keygen, optionally with comments
 * `-----BEGIN OPENSSH PRIVATE KEY-----` (ed25519 and RSA), and the older `RSA PRIVATE KEY` and `PRIVATE KEY` formats
@@ -45,7 +45,7 @@ def read_age_identities(texts: Sequence[tuple[str, str]]) -> list[Any]:
 
 
 def is_ssh_key(text: str) -> bool:
-    """Check whether the text contains an SSH private key. SSH keys can decrypt files but cannot open a repository."""
+    """Check whether the text contains a PEM private key. SSH keys can decrypt files but cannot open a repository."""
     return bool(ssh_key_in(text))
 
 

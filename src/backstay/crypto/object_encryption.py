@@ -51,8 +51,8 @@ TAG_SIZE = 16
 SALT_SIZE = 32
 LENGTH_SIZE = 4
 LARGEST_FRAME = 80 << 20
-"""The maximum size of a stored frame in bytes. An object with a larger frame is rejected as corrupt before memory is
-allocated for the frame.
+"""The maximum size of a stored frame in bytes. Writers enforce it for every frame, and readers check it for an object's
+last frame.
 """
 
 _HEADER = struct.Struct(">5sBBxI8s4x32s7sx32s")

@@ -88,7 +88,7 @@ def read_recipients(texts: Sequence[str], environment: Mapping[str, str]) -> Rec
 
 
 def is_for_age(text: str) -> bool:
-    """Check whether `text` is an age or SSH public key rather than a name in the gpg keyring."""
+    """Check whether `text` looks like an age, ssh-ed25519 or ssh-rsa key rather than a gpg name."""
     return _AGE.match(text) is not None or text.startswith(_SSH)
 
 

@@ -65,7 +65,7 @@ def read_signing_keys(text: str, where: str, *, if_none: str = "") -> tuple[Sign
     """Parse the signing keys in a text such as a recovery kit. Keys may be quoted, indented or split across lines (see
     `pasted_keys`).
 
-    Raise `SigningKeyInvalid` if a key is mistyped or none is found. In the latter case, `if_none` is the suggested next
+    Raise `SigningKeyInvalid` if a key is malformed or none is found. If none is found, `if_none` is the suggested next
     step.
     """
     found = []

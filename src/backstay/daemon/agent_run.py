@@ -100,8 +100,8 @@ class AgentRun(BaseRun):
 
     @contextmanager
     def keeping_changes(self) -> Iterator[None]:
-        """If `keep_changes` is set, archive the changes since the previous run and continue archiving for the duration
-        of the block.
+        """If `keep_changes` is in effect, archive the changes since the previous run and continue archiving throughout
+        the block.
         """
         if self._timer_archive is None:
             yield
@@ -111,8 +111,8 @@ class AgentRun(BaseRun):
             yield
 
     def resume_changes(self, report: AgentReport) -> AgentReport:
-        """Resume change archiving after this run's backups. If a repository's change archive cannot restart without a
-        new backup, take an extra backup and add it to `report`.
+        """Resume change archiving after this run's backups. If a repository's change archive needs a new backup to
+        restart, this may take an extra one and add it to `report`.
         """
         archive = self._timer_archive
         if archive is None:
@@ -135,8 +135,8 @@ class AgentRun(BaseRun):
             self._extra_backups().find_in_archive()
 
     def save_deleted(self, report: AgentReport, *, has_backed_up: bool = False) -> AgentReport:
-        """After deletions have been detected, take an extra backup to preserve the deleted data, and send a
-        notification. Return a copy of `report` that includes the extra backup.
+        """After deletions have been detected, take an extra backup of the deleted data if needed, and send a
+        notification. Return a copy of `report` that includes any extra backup.
 
         Set `has_backed_up` if the backups in `report` were taken after the deletions were detected.
         """
@@ -173,8 +173,8 @@ class AgentRun(BaseRun):
         return report
 
     def alert_about_backups(self, report: AgentReport) -> None:
-        """Send alerts about failed or missed backups, data loss and hosts that have stopped reporting, unless another
-        host has already sent them.
+        """Send alerts about failed or missed backups, data loss and hosts that have stopped reporting, normally
+        skipping any that another host sent.
         """
         self._read_heartbeats(copy.name for copy in report.outcomes if copy.failure is None)
         self._alerts.is_restart_likely = self._notice_restart(report)
@@ -382,8 +382,8 @@ class AgentRun(BaseRun):
         )
 
     def _is_archiving(self) -> bool:
-        """Check whether changes are being archived, either continuously by a service or periodically by scheduled runs.
-        Periodic archiving does not count while it is paused.
+        """Check whether a continuous or periodic change archive is expected to preserve deleted data. Periodic
+        archiving does not count while it is paused.
         """
         copies = archiving_copies(self._promise, _repositories(self._copies))
         if self._promise.changes_kept is None:
@@ -398,7 +398,7 @@ class AgentRun(BaseRun):
         super()._report_killed_run()
 
     def _pause_after_killed_run(self, began: datetime) -> None:
-        """Count a killed run as a failure so that the retry is delayed. Otherwise the cause, such as running out of
+        """Count repeated killed runs as failures to delay the retry. Otherwise the cause, such as running out of
         memory, would recur every minute.
         """
         copies = {name: self._memory.of(name).after_killed_run(began, RUN_KILLED.code) for name in self._cluster.places}
@@ -447,8 +447,8 @@ class AgentRun(BaseRun):
         return Turns(self._promise, _repositories(self._copies), ThreadedWorkers(), failing)
 
     def _agent(self, turns: Turns | None = None, drilled: Collection[str] = ()) -> Agent[ReadCluster]:
-        """Create the `Agent` that takes the backups. `drilled` lists the repositories in which the new backup will get
-        a restore test, so the agent does not need to read it back from them.
+        """Create the `Agent` that takes the backups. `drilled` lists the repositories in which a restore test of the
+        new backup is expected, so the agent need not read it back from them.
         """
         return Agent(
             self._promise,

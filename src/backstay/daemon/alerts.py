@@ -67,8 +67,8 @@ _STRING_OR_COMMENT = r""""(?:[^"\\\n]|\\.)*"|'[^'\n]*'|#.*"""
 _HOST_SETTING = re.compile(
     rf"^\s*(alert|state_dir)\s*=[ \t]*(\[(?:{_STRING_OR_COMMENT}|[\s,])*|[^\r\n]*)", re.MULTILINE
 )
-"""Matches the `alert` or `state_dir` setting in backstay.toml and its value. A list value is matched up to its end or
-its first syntax error; any other value is matched up to the end of the line.
+"""Matches the `alert` or `state_dir` setting in backstay.toml and its value. In a list value, the leading strings and
+comments are matched; any other value is matched up to the end of the line.
 """
 
 
@@ -383,7 +383,7 @@ class Alerts:
         return () if alarm is None else alarm.last.present.codes
 
     def _is_alone(self) -> bool:
-        """Check that no other cluster has an open problem. All clusters share one Healthchecks check, which a success
+        """Check that no other cluster has an open problem. Clusters may share one Healthchecks check, which a success
         message would reset.
         """
         return not any(has_open_problem(self._state, name) for name in self._other_clusters)

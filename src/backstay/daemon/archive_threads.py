@@ -226,7 +226,7 @@ class _Reports:
 
     @property
     def grace_period(self) -> float:
-        """The number of seconds for which the current problem must persist before it triggers an alert."""
+        """The number of seconds for which the current problem must normally persist to trigger an alert."""
         return _RESTART_SECONDS if isinstance(self.problem, _OF_RESTART) else _ALERT_SECONDS
 
     def first_backup(self, point: str) -> None:

@@ -94,7 +94,7 @@ class BaseRun(ABC):
     def attempt(self) -> Iterator[None]:
         """Hold the run lock for the duration of the block, after reporting and cleaning up any killed run.
 
-        If another run is active, a test run or manual backup waits for it, and any other run raises `RunAtWork`.
+        If another run is active, `run --test` and `backup` wait for it, and any other run raises `RunAtWork`.
         """
         progress = self._wiring.tools.progress
         with self._lock(waits=self._options.is_test or self._options.is_backup):

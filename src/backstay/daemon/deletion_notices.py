@@ -28,8 +28,8 @@ lazy from backstay.history.events import find_events
 
 
 def name_last_states(watch: DeletionWatch, report: AgentReport) -> AgentReport:
-    """Return a copy of `report` in which each finding about a mass deletion identifies the last restore point before
-    that deletion.
+    """Return a copy of `report` in which findings about a mass deletion identify the last restore point before it, if
+    that is known.
 
     This also updates the deletion log, which keeps a deletion for as long as new backups report a retention hold
     (protection from pruning) for it.

@@ -1,4 +1,4 @@
-"""Check etcd's health after the backups of a run and send any resulting alert. The check runs every five minutes, and
+"""Check etcd's health after a run's backups and send any alert. The check normally runs every five minutes, and
 whenever etcd is not accepting requests.
 
 It does not hold a lock, has a deadline and does not raise errors, so it cannot delay a backup or cause one to fail.
@@ -42,7 +42,7 @@ lazy from backstay.text.typed_json import to_json
 _log = logging.getLogger(__name__)
 
 INTERVAL = timedelta(minutes=4, seconds=30)
-"""The interval between health checks. It is slightly less than five minutes so that a five-minute timer always finds a
+"""The normal interval between health checks. It is just under five minutes so that a five-minute timer always finds a
 check due.
 """
 SHORT_INTERVAL = timedelta(seconds=45)

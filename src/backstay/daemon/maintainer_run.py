@@ -26,7 +26,7 @@ class MaintainerRun(BaseRun):
     role = MAINTAINER
 
     def plan(self) -> dict[str, bool]:
-        """Return, for each repository, whether the run would perform a test restore of its latest backup."""
+        """Return, for each repository, whether a test restore of its latest backup is due."""
         self.check_options()
         now = self._clock.now()
         return {name: wants_rebuild(self._promise, self._memory.of(name), now) for name in self._cluster.places}

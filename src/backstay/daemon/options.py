@@ -35,8 +35,8 @@ class RunOptions:
     keep_log: Callable[[Path, str], None]
     """A callback that opens a log file in the state directory, which is known only after backstay.toml has been read."""
     is_backup: bool = False
-    """Whether the command is `backstay backup`. That command waits for any active run to finish, and leaves the
-    verification of its backup to the next run.
+    """Whether the command is `backstay backup`, which waits for any active run to finish and normally leaves the
+    verification of its backup to a later run.
     """
     is_service: bool = False
     """Whether the command keeps running and starts the next run itself."""

@@ -28,8 +28,8 @@ _LONGEST_PAUSE_SECONDS = LONGEST_SERVICE_PAUSE.total_seconds()
 
 
 def serve(options: RunOptions, show: Callable[[RunResult], None], reporter: Reporter, clock: Clock) -> None:
-    """Run the backup service, which starts a run every minute. The result of the first run is always shown, and later
-    results are shown only if the run did some work.
+    """Run the backup service, which normally starts a run every minute. The result of the first run is always shown,
+    and later results only if the run did some work.
 
     Raise `RunAtWork` if a service is already running. Errors from the first run are propagated.
     """
@@ -73,8 +73,8 @@ def _pause_after(result: RunResult, last_pause: float) -> float:
 
 @contextmanager
 def _only_one(cluster: str, access: Access) -> Iterator[None]:
-    """Ensure that this host runs only one service for the cluster in this role, because cron would otherwise start
-    another one each time. Raise `RunAtWork` if one is already running.
+    """Allow only one local service per cluster, role and configuration file, because cron would otherwise start another
+    one each time. Raise `RunAtWork` if one is already running.
     """
     file = access.configuration_file()
     configuration = load(file)

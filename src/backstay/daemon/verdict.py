@@ -1,8 +1,8 @@
 """Assesses backup health, as shown by `backstay status`, and passes the result to the alerts, the metrics and the audit
 log.
 
-The assessment queries the repositories after each run that attempted a backup. Other runs query them only every few
-hours, or when something has changed.
+The assessment normally queries the repositories after a run that attempted a backup. Other runs query them only
+periodically or when something has changed.
 """
 
 import hashlib
@@ -46,7 +46,7 @@ lazy from backstay.backups.agent.record_spool import RecordSpool, entries_of_kil
 lazy from backstay.findings.catalogue import route_of
 
 _SILENT = (errors.CopyLate, errors.StorageUnreachable)
-"""Errors after which a repository is not queried again in the same run, to avoid a second timeout."""
+"""Errors after which the assessment does not query a repository again, to avoid a second timeout."""
 
 
 class RunVerdict:
@@ -144,8 +144,8 @@ class RunVerdict:
     def _alert_unsaved_changes(self, status: ClusterStatus, report: AgentReport, etcd: EtcdAnswer) -> None:
         """Send an alert if changes are not being archived.
 
-        A host that was powered off gets one run to catch up first. No alert is sent if etcd is down or all backups are
-        failing, because those problems have their own alerts.
+        A host that was powered off gets one run to catch up first. No new alert is sent if an etcd outage or the
+        failure of all backups is covered by its own alert.
         """
         if self._promise.changes_kept is None:
             return

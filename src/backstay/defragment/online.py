@@ -3,8 +3,8 @@
 etcd keeps defragmenting even after its client has timed out. The next member therefore starts only after the previous
 one has reported success and is serving reads again. A timeout aborts the whole round.
 
-Two concurrent rounds would make two members unavailable, so each round holds a lock: the key `LOCK`, attached to a
-lease. If etcd is out of space, that key cannot be written, and the round runs without the lock.
+Two concurrent rounds would make two members unavailable, so `run_round` holds a lock: the key `LOCK`, attached to a
+lease. If etcd is out of space, that key cannot be written, so the round runs without the lock.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -36,8 +36,8 @@ _READ_KEY = b"health"
 _UNKNOWN_OUTCOMES = (errors.DeadlineExceeded, errors.StreamBroken, errors.EndpointUnreachable)
 
 SaveHistory = Callable[[ConnectionOptions, int], None]
-"""A callback that saves the changes up to a revision before a compaction discards them permanently. It raises
-`CompactionRefused` on failure.
+"""A callback that saves the changes up to a revision before a compaction discards them permanently. It may raise
+`CompactionRefused`.
 """
 
 
@@ -115,7 +115,7 @@ def _turn_of(
 ) -> Defragmented:
     """Defragment one member. `planned` must be an up-to-date plan for the cluster.
 
-    If the member is the leader, first try to transfer leadership, unless the cluster is too busy with writes. With
+    A leader first tries to transfer leadership, unless the cluster is out of space or too busy with writes. With
     `must_follow`, the transfer is attempted even in a busy cluster, and a member that remains the leader is not
     defragmented.
     """

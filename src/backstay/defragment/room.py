@@ -48,7 +48,7 @@ def disk_space(turn: Turn, root: Path) -> DiskSpace:
 
 
 def local_directory(endpoint: Endpoint, root: Path) -> Path | None:
-    """Return a directory on the disk of the member at `endpoint`, or None if that member is not on this host."""
+    """Return a directory on the disk of the member at `endpoint`, or None if none is found on this host."""
     return _directory_of_listener(endpoint) or _configured_directory(endpoint, root)
 
 

@@ -46,7 +46,7 @@ class Skip(Enum):
 
 
 def require_safe(planned: Round, rules: Rules) -> None:
-    """Raise `DefragmentRefused` if an unattended defragmentation could cause a loss of quorum or if an alarm is active.
+    """Raise `DefragmentRefused` if an alarm is active or the round risks a loss of quorum that `rules` do not accept.
     Member health has already been checked by `round_of`.
     """
     if planned.has_alarm:

@@ -1,6 +1,6 @@
-"""Diagnose this host's etcd, report one root cause and one next step, and apply repairs that can be undone.
+"""Diagnose this host's etcd, report one root cause and one next step, and apply repairs, most of which can be undone.
 
-    probes/      read the host, files and members, each with a deadline, into a single `facts` value
+    probes/      read the host, files and members into a single `facts` value
     subjects/    one file per subject, with its findings, the checks that report them, and its rules and advice
     vitals/      the metrics and recent log of a running etcd, and the rules that explain why it is slow
     signatures   log messages that confirm a finding; `backstay explain` uses the same table

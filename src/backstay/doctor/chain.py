@@ -31,7 +31,7 @@ class Role(Enum):
     """
 
     URGENT = auto()
-    """An operation is unfinished, or a restart would lose data. Such a fault is reported ahead of all others, because
+    """An operation is unfinished, a mount hangs or a restart would lose data. Such a fault is reported first, because
     following the advice for another fault could cause harm.
     """
     CAUSE = auto()
@@ -43,7 +43,7 @@ class Role(Enum):
     DELAY = auto()
     """The layer works but is slow. Slowness can be the cause of a timeout, but not of any other failure."""
     RISK = auto()
-    """Requests still succeed, but the next failure or restart will cause an outage."""
+    """Requests still succeed, but the next failure or restart may cause an outage."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,7 +1,7 @@
 """Derive one root cause and one next step from the findings. The `rules` module converts the findings into faults, and
 the `chain` module selects one of them.
 
-The rules only find causes on this host. Whether the cluster as a whole is healthy is decided by the `verdict` package.
+The rules use what this host can see. Whether the cluster as a whole is healthy is decided by the `verdict` package.
 `doctor` reports that there are no problems only if neither finds one.
 """
 
@@ -107,8 +107,8 @@ class Diagnosis:
     accepted: tuple[Finding, ...] = ()
     """The warnings that the user has suppressed. They are not included in `findings`."""
     fault: Fault | None = None
-    """The position of the root cause among the layers that `doctor` checks, from kubectl down to the host. None if
-    there is no root cause.
+    """The position of the root cause among the layers that `doctor` checks, from kubectl down to the host. None if no
+    layer is identified.
     """
     links: tuple[LinkState, ...] = ()
     sheet: FactSheet = field(default_factory=FactSheet)
@@ -186,7 +186,7 @@ def background_for(
 
 
 def diagnose(findings: Iterable[Finding], facts: Facts, *, checks_members: bool = True) -> Diagnosis:
-    """Determine the root cause, which is `none` if nothing is broken. If `checks_members` is false, unhealthy members
+    """Determine the root cause, which is `none` if there are no faults. If `checks_members` is false, unhealthy members
     alone are not reported as a problem.
     """
     with _known_files(facts):
@@ -288,8 +288,8 @@ def _against(warning: Finding, facts: Facts) -> Command:
 
 
 def all_clear(findings: Sequence[Finding]) -> str:
-    """Return the summary for a healthy cluster. If the cluster had problems recently, the summary mentions them instead
-    of reporting "No problems found", although past problems never justify a recovery.
+    """Return the summary for a healthy cluster. It mentions any warnings, or otherwise any recent problems, instead of
+    reporting "No problems found", although past problems never justify a recovery.
     """
     if main_warning(findings) is not None:
         return _ONLY_WARNINGS

@@ -81,8 +81,8 @@ def evidence_beside(answer: str, members: Sequence[Vitals], traces: Sequence[Tra
 
 
 def past_of(members: Sequence[Vitals]) -> tuple[str, ...]:
-    """Describe the past problems that are no longer occurring. If there are none, list the restarts in the last few
-    minutes instead, although those may have been intentional.
+    """Describe the past problems that are no longer occurring. If there are none, list the members that are restarting
+    repeatedly, although that may be intentional.
     """
     past = (one for one in diagnose_causes(members) if one.course is Course.OVER)
     problems = tuple(finding_of(one).sentence if one.member else one.evidence for one in past)

@@ -1,6 +1,6 @@
 """The facts that `doctor`'s checks and rules operate on, collected by `probes/` into a single value.
 
-None means that a fact does not apply to this host or was not needed. Facts that a probe can fail to determine have the
+None usually means that a fact does not apply or was not needed. Most facts that a probe can fail to determine have the
 type `Maybe`.
 """
 
@@ -95,7 +95,7 @@ class StoredFacts:
 
     @property
     def is_damaged(self) -> bool:
-        """Whether corruption prevents etcd from starting with these files. False while the files are in use by etcd."""
+        """Whether the files are corrupt, missing or unreadable, rather than merely in use by etcd."""
         if self.problem is not None:
             return not isinstance(self.problem, errors.DirectoryInUse)
         return worst((*self.findings, *self.log_findings)) is Severity.ERROR
@@ -137,8 +137,8 @@ class History(NamedTuple):
 
 
 class OtherStore(NamedTuple):
-    """A data directory that no etcd is using. `is_restored` means that a restore bumped its revision, so the revision
-    does not indicate how recent the data is.
+    """A data directory that no etcd is using. `is_restored` means that a restore may have bumped its revision, so the
+    data may be older than the revision suggests.
     """
 
     directory: Path
@@ -267,7 +267,7 @@ class ApiServerFacts:
 
     @property
     def why_kubectl_fails(self) -> str:
-        """The reason why kubectl fails, or an empty string if it works or was not tried."""
+        """The reason why kubectl's API server address does not work, or an empty string."""
         return self.kubectl.problem if self.kubectl is not None else ""
 
 
@@ -300,7 +300,7 @@ class Facts:
     unresolved_names: tuple[str, ...] = ()
     """The host names in `--advertise-client-urls` that this host cannot resolve."""
     newer_files: tuple[Path, ...] = ()
-    """The configuration and certificate files that have been modified since the etcd process started."""
+    """The configuration, certificate and binary files modified since the etcd process started."""
     program_problem: str = ""
     masked_unit: Path | None = None
     moved_manifest: Path | None = None
@@ -348,7 +348,7 @@ class Facts:
     data_disk: DiskSpace | None = None
     wal_disk: DiskSpace | None = None
     unmounted: Path | None = None
-    """A mount point from /etc/fstab or a systemd unit, at or above the data directory, on which nothing is mounted."""
+    """A mount point from /etc/fstab or a systemd unit, at or above the data or WAL directory, with nothing mounted."""
     is_log_mounted: bool = False
     is_system_disk: bool = False
     disk_error: str = ""
@@ -421,7 +421,7 @@ class Facts:
     vitals: tuple[Vitals, ...] = ()
     """The health metrics and recent log events of the members that responded."""
     backup_times: tuple[float, ...] | None = None
-    """The start times of recent backups, or None if the cluster has no change archive."""
+    """The start times of recent backups, or None if no change archive is known."""
     samples: tuple[Sample, ...] = ()
     """Earlier measurements taken by `backstay run`, oldest first."""
 
@@ -561,7 +561,7 @@ class Facts:
 
     @property
     def own_answer(self) -> Answer | None:
-        """The response from this host's member, or from the first endpoint that the user specified."""
+        """The response from this host's member, or from the first specified endpoint that responded."""
         return self.live.answers[0] if self.live is not None and self.live.answers else None
 
     @property
@@ -595,7 +595,7 @@ class Facts:
 
     @property
     def has_no_data(self) -> bool:
-        """Whether etcd is known to have no WAL and no keys, so that it would start as a new member."""
+        """Whether etcd has no readable WAL and no keys, so that it may start as a new member."""
         if not isinstance(self.stored, StoredFacts) or self.identity.node_id:
             return False
         return self.stored.revision is not None and self.stored.revision <= FIRST_REVISION
@@ -603,7 +603,7 @@ class Facts:
     @property
     def is_new(self) -> bool:
         """Whether etcd appears never to have run on this host, because there is no trace of earlier data. This is
-        always false on a Kubernetes host, where it is more likely that the data was lost.
+        always false for pods, k3s and RKE2, where data loss is more likely.
         """
         if isinstance(self.backups, Unknown) or isinstance(self.other_stores, Unknown):
             return False
@@ -618,7 +618,7 @@ class Facts:
 
     @property
     def has_no_log(self) -> bool:
-        """Whether etcd is known to have no WAL. In that case it bootstraps a new cluster, even if an old database exists."""
+        """Whether no readable WAL was found. Without a WAL, etcd bootstraps a new cluster, even if an old database exists."""
         return isinstance(self.stored, StoredFacts) and not self.identity.node_id
 
     @property

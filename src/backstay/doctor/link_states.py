@@ -64,8 +64,7 @@ def _state_of(link: Link, faults: Sequence[ProvenFault], facts: Facts) -> LinkSt
 
 
 def _why_broken(link: Link, faults: Sequence[ProvenFault], facts: Facts) -> str:
-    """Describe the failure that was observed in one layer, such as the API server or the etcd process. The text does
-    not include the diagnosed cause.
+    """Describe the failure that was observed in one layer, such as the API server or the etcd process.
 
     Return an empty string if the layer has no faults. A risk of a future outage counts only if it is classified as an
     error.
@@ -95,7 +94,7 @@ def _why_broken(link: Link, faults: Sequence[ProvenFault], facts: Facts) -> str:
 def _fact_of(fault: ProvenFault, facts: Facts) -> str:
     """Describe a fault in one line.
 
-    For a slow or unreachable member, the line includes the finding's subject, because that identifies the member. For
+    For a slow or unreachable member, the line normally includes the finding's subject, which identifies the member. For
     other faults the subject is omitted, because it is usually only the name of a file or log.
     """
     if fault.role is Role.DELAY or fault.rule.cause == quorum.unreachable.cause:

@@ -45,8 +45,8 @@ class Answer:
 
 @dataclass(frozen=True, slots=True)
 class Peer:
-    """An etcd member on another host. `listens` is true if one of its ports accepts connections. `url` is empty if the
-    member accepts only local clients.
+    """Another etcd member. `listens` is true if one of its ports accepts connections. `url` is empty if the member
+    accepts only local clients.
     """
 
     name: str
@@ -74,7 +74,7 @@ class LiveFacts:
 
     @property
     def members(self) -> tuple[Member, ...]:
-        """The cluster's member list, or an empty tuple if no endpoint returned one."""
+        """The member list from the first endpoint that responded, or an empty tuple."""
         return self.answers[0].members if self.answers else ()
 
     @property

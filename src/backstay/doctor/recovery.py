@@ -96,8 +96,8 @@ def before_recovery(refusal: Refusal) -> str:
 def _begins_recovery(command: Command) -> bool:
     """Check whether `command` starts or plans a recovery on this host.
 
-    The result is False for a `recover` command that only summarises the host's data, puts the host on standby or
-    finishes an earlier recovery, because those operations do not need to start etcd.
+    The result is False for a `recover` command that only summarises the host's data, puts the host on standby, removes
+    a member, or finishes or rolls back an earlier recovery.
     """
     names = command.option_names
     only_stands_by = "--stand-by" in names and names.isdisjoint(("--from", "--gone"))

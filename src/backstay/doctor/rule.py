@@ -1,12 +1,12 @@
 """The types used to define `doctor`'s checks and rules. A check turns facts into findings, and a rule defines a cause,
 its layer in the dependency chain and the advice.
 
-Advice takes one of four forms, none of which can cause harm if the diagnosis is wrong:
+Advice takes one of four forms, none of which should cause harm if the diagnosis is wrong:
 
-* `Command`: a command that starts a service, a step documented by the distribution, or a backstay command that shows a
-  plan and can be rolled back
+* `Command`: a command to run, such as one that starts a service, or a backstay command that shows a plan and can be
+  rolled back
 * `Repair`: changes that `doctor --fix` previews, applies, verifies and can usually undo
-* `Decision`: something the operator must decide or do, with a read-only command
+* `Decision`: something the operator must decide or do, usually with a read-only command
 * `Unknown`: a deciding fact that could not be determined
 """
 

@@ -1,8 +1,8 @@
 """The list of all diagnosis rules, and the function that evaluates them. Rules are ordered only within their layer;
 `chain` chooses between layers.
 
-Within a layer, less invasive fixes come first, because starting a service or correcting a setting cannot lose data and
-is also a prerequisite for a recovery.
+Within a layer, less invasive fixes often come first, because starting a service or correcting a setting cannot lose
+data and may be needed for a recovery.
 """
 
 from collections.abc import Sequence

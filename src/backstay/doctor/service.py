@@ -123,7 +123,7 @@ def restart_api_server(server: ApiServerFacts, *, is_changed: bool = False) -> S
 
 
 def by_hand(facts: Facts, proof: Finding) -> Decision:
-    """Return a finding's remedy as a manual task, with a command that shows etcd's configuration files."""
+    """Return a finding's remedy as a manual task, usually with a command that shows etcd's settings."""
     etcd = facts.installation
     if etcd is not None and etcd.container and etcd.found_in.suffix == ".json":
         inspect_command = suggest(
@@ -184,8 +184,8 @@ def start_etcd(facts: Facts) -> Advice:
 
 
 def stopped_starter(facts: Facts) -> str:
-    """Return `the kubelet` or the name of etcd's unit if that supervisor is stopped and therefore cannot start etcd.
-    Otherwise return an empty string.
+    """Return `the kubelet` or the name of etcd's unit if that supervisor is stopped, or an empty string otherwise. k3s
+    and RKE2 are not checked.
     """
     if facts.server is not None:
         return ""

@@ -2,7 +2,7 @@
 match them.
 
 `doctor` searches logs for these signatures, and `backstay explain` searches pasted text. Matching ignores case, quotes
-and log levels (etcd logs some causes as warnings), and ` ... ` matches any text. The first matching signature wins.
+and log levels (etcd logs some causes as warnings), and ` ... ` matches any text. In `doctor`, the first match wins.
 Host problems are therefore listed first, because etcd reports them with generic messages such as
 `failed to open database`.
 """
@@ -328,8 +328,8 @@ ABOUT_FILES = (
     *(FEW_FILES, THREADS_REFUSED, PROGRAM_UNUSABLE, PROGRAM_INCOMPATIBLE),
     *(NOTICE_IGNORED, UNIT_COMMAND_FAILED, PROCESSOR_UNSUPPORTED),
 )
-"""The problems that may have been fixed since they were logged. A log message about one of them is not treated as
-evidence if etcd's settings, certificates, binary or file ownership have changed since then.
+"""The problems that may have been fixed since they were logged. A log message about one of them is normally disregarded
+if etcd's settings, certificates, binary or file ownership have changed since then.
 """
 
 _FAILS = KUBELET_FAILS

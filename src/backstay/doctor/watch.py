@@ -1,7 +1,7 @@
 """Select the doctor findings that indicate an impending outage, so that `backstay run` can alert on them between
 backups. This module does no I/O.
 
-These checks run unattended, so they wait longer than `doctor` before reporting a problem. A reboot or a single stall
+These checks run unattended, so some wait longer than `doctor` before reporting a problem. A reboot or a brief stall
 does not trigger an alert.
 """
 
@@ -187,7 +187,7 @@ def _other_cluster_at(member: Member, live: LiveFacts) -> str:
 def _differences(facts: Facts, hashes: HashHistory) -> Iterator[Finding]:
     """Yield a finding for each member whose last hash differed from the other members' hashes.
 
-    The finding persists until the hashes match again or the member is removed. A restart does not clear it, because a
+    The finding normally lasts until the hashes match or the member is removed. A restart does not clear it, because a
     restart only discards the member's hashes.
     """
     listed = facts.live.members if facts.live is not None else ()

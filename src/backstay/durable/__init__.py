@@ -1,8 +1,8 @@
 """Durable writes for all of backstay: write to a temporary name, fsync, rename, then fsync the directory.
 
-A file or directory appears under its final name complete or not at all, even if the process is killed. If several
-processes write the same target concurrently, the first to finish succeeds and the others get an error. An existing file
-is overwritten only if `replaces` is set. `Disk` is the interface for the underlying file system operations.
+A file or directory appears under its final name complete or not at all, even if the process is killed. Unless
+`replaces` is set, an existing file is not overwritten, and if several processes write the same target concurrently,
+normally only the first to finish succeeds. `Disk` is the interface for the underlying file system operations.
 
     disk                    individual file system operations
     atomic_write            atomic writes of whole files and directories

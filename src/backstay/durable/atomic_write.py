@@ -1,7 +1,6 @@
 """Write files and directories atomically, so that they appear under their final name complete or not at all.
 
-If several processes write the same target concurrently without `replaces`, the first to finish succeeds and the others
-get an error.
+If several processes write the same target concurrently without `replaces`, normally only the first to finish succeeds.
 """
 
 import contextlib
@@ -62,8 +61,8 @@ def durable_file(disk: Disk, final: Path, *, mode: int = 0o600, replaces: bool =
     """Write the file `final` atomically, using a temporary name in the same directory.
 
     The file is renamed if the block completes normally, and removed if it raises an exception. An existing file is
-    replaced only if `replaces` is set, in which case its symlinks, owner and mode are preserved (see `replacement`). OS
-    errors are raised as `TargetExists`, `TargetFull`, `TargetUnwritable` or `InputOutput`.
+    replaced only if `replaces` is set, in which case its symlinks, owner and mode are preserved where possible (see
+    `replacement`). OS errors are converted to backstay errors such as `TargetFull`.
     """
     with translated(final):
         if os.path.lexists(final) and not replaces:
@@ -128,8 +127,8 @@ def make_directories(disk: Disk, directory: Path, mode: int) -> None:
 
 
 def rewrite(disk: Disk, path: Path, data: bytes, *, mode: int = 0o644) -> None:
-    """Atomically replace a small file, preserving its symlinks, owner and mode. A new file is created with `mode`,
-    along with any missing parent directories.
+    """Atomically replace a small file, normally preserving its symlinks, owner and mode. A new file gets `mode`, and
+    missing parent directories are created.
     """
     make_parents(disk, path)
     is_there = file_status.exists(path)

@@ -1,11 +1,11 @@
 """Find the file systems that a running etcd uses, based on the kernel's table of file locks.
 
 etcd locks its database and WAL files, even when it is embedded in k3s, and any user can read these locks in
-/proc/locks. There is therefore no need to read etcd's configuration or to inspect its process, which backstay's systemd
+/proc/locks. There is therefore no need to read etcd's configuration or to list its open files, which backstay's systemd
 units are not permitted to do. The WAL locks are not owned by a process, so they are visible even from a pod.
 
-Mistaking another application for etcd is harmless, because backstay then only leaves disk space free for that
-application.
+Mistaking another application for etcd is harmless, because backstay then only limits its own use of that application's
+disk.
 """
 
 import functools

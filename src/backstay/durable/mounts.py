@@ -132,7 +132,7 @@ def not_mounted(point: str) -> tuple[str, str]:
 
 
 def share_mount_points(table: Path = FSTAB) -> frozenset[str]:
-    """Return the current and configured mount points of network shares and automounts. The shares are not accessed,
+    """Return the current and /etc/fstab mount points of network shares and automounts. The shares are not accessed,
     because an unreachable one would hang.
     """
     entries = (*read_mount_table(table), *read_mount_table(_MOUNTS))

@@ -15,8 +15,8 @@ from backstay.text.values import size_text
 
 
 class RoomRefusedError(OSError):
-    """An error indicating that the remaining disk space is reserved for etcd or the kubelet. Callers handle it like a
-    full disk.
+    """An error indicating that the remaining disk space or memory is reserved for other processes. Callers handle it
+    like a full disk.
     """
 
 

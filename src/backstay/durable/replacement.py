@@ -50,7 +50,7 @@ def copy_access(old: Path, descriptor: int) -> bool:
 
     Return False and leave the new file unchanged in these cases:
 
-    * This process is not permitted to make the change.
+    * This process cannot set the owner or group.
     * `old` is not a regular file.
     * `old` is in a shared directory such as /tmp and belongs to neither this user nor the directory's owner. Its owner
       could have created it to gain access to the new content.

@@ -68,12 +68,12 @@ def spare_memory(held_bytes: int = 0) -> int:
 
 
 def grant_room(target: Path | int, size: int, *, can_wait: bool = False) -> None:
-    """Check that there is enough space to write `size` more bytes to `target`, a directory or file descriptor. Raise
-    `RoomRefusedError` if there is not.
+    """Raise `RoomRefusedError` if writing `size` more bytes to `target`, a directory or file descriptor, would use
+    reserved disk space or memory.
 
-    Set `can_wait` if the write can be postponed. Such a write is also refused if it would take free space from above
-    the kubelet's eviction threshold to below it. If free space is already below the threshold, postponing the write
-    would not help.
+    Set `can_wait` if the write can be postponed. Such a write to a directory is also refused if it would take free
+    space from above the kubelet's eviction threshold to below it. If free space is already below the threshold,
+    postponing the write would not help.
     """
     if _repairs or size <= 0:
         return

@@ -1,10 +1,10 @@
 """The layout of the state directory, where a host stores its signing keys and the state that persists between commands.
 
-These names must not change, because earlier releases have created files under them. File names within a subdirectory
-are defined by the module that uses it.
+These names must not change, because earlier releases have created files under them. Other file names are defined by the
+modules that use them.
 
-To store new information, add a new file, or a JSON field with a new name and a default value. Readers ignore unknown
-fields.
+To store new information, add a new file, or a JSON field with a new name and a default value. Most readers ignore
+unknown fields.
 """
 
 import hashlib
@@ -96,7 +96,7 @@ class StateDirectory:
 
     @property
     def maintainer(self) -> Path:
-        """A separate state directory for the maintenance keys, which the agent's systemd unit is not allowed to read."""
+        """A separate state directory for the maintenance keys, so that the agent's systemd unit can be denied access."""
         return self.path / "maintainer"
 
     @property
@@ -265,7 +265,7 @@ class ClusterDirectory:
 
     @property
     def deletions(self) -> Path:
-        """The file that lists the namespaces and CustomResourceDefinitions deleted in the last seven days."""
+        """The file that lists recently deleted namespaces and CustomResourceDefinitions."""
         return self.path / "deletions"
 
     @property

@@ -198,11 +198,11 @@ def _statuses(directory: Path) -> Iterator[os.stat_result]:
 
 @contextlib.contextmanager
 def scratch_directory(parent: Path, *, in_clear: bool = False) -> Iterator[Path]:
-    """Create a private temporary directory in `parent` and remove it on exit. Stale temporary files in `parent` are
-    removed first.
+    """Create a private temporary directory in `parent`, or raise a backstay error, and remove it on exit. Stale
+    temporary files in `parent` are removed first.
 
     Set `in_clear` if the directory will contain unencrypted backup data. A separate process then removes the directory
-    even if this process is killed. OS errors are converted to backstay errors.
+    even if this process is killed.
     """
     with translated(parent):
         remove_leftovers(parent)

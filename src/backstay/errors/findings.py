@@ -2,8 +2,8 @@
 with its severity, meaning and remedy.
 
 A check returns all of its findings as data, without printing them or stopping at the first problem. The caller renders
-them as a table or JSON, and a single function maps them to an exit status. Finding codes are a stable API and are
-documented by `backstay explain CODE`.
+them as a table or JSON and maps them to an exit status. Finding codes are a stable API and are documented by
+`backstay explain CODE`.
 """
 
 from collections.abc import Iterable
@@ -49,8 +49,8 @@ class Route:
     is_urgent: bool = False
     """Whether the finding is reported even while backups are failing, which normally suppresses other findings."""
     is_immediate: bool = False
-    """Whether the finding is reported the first time that it is detected. This is set if a restart of the storage
-    backend could not cause the finding as a temporary side effect.
+    """Whether the finding is reported at once, even between backups. This is set if a restart of the storage backend
+    could not cause the finding as a temporary side effect.
     """
     is_in_storage: bool = False
     """Whether `status` checks the repositories directly for this problem. If so, `status` uses its own result instead

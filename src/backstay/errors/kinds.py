@@ -54,8 +54,8 @@ class ErrorKind:
 class BackstayError(Exception):
     """The base class for backstay errors, which record what went wrong, where, why, and what to do next.
 
-    Each subclass sets `kind`, which defines the error code and exit status. `details` is shown with `--debug` and is
-    always included in JSON output.
+    Each subclass sets or inherits `kind`, which defines the error code and exit status. `details` is shown with
+    `--debug` and in JSON output.
     """
 
     kind: ClassVar[ErrorKind]

@@ -44,8 +44,8 @@ class Shell(NamedTuple):
     program: str = "backstay"
     uses_sudo: bool = True
     user: str = ""
-    """The user that backstay must run as, if different from the logged-in user. Suggested backstay commands are then
-    prefixed with sudo.
+    """The user that backstay must run as, if not the logged-in user. Most suggested backstay commands are then prefixed
+    with sudo.
     """
     config: str = ""
     state_directory: str = ""
@@ -116,7 +116,7 @@ def typed_in(shell: Shell) -> Iterator[None]:
 
 
 def selecting(data_dir: str) -> AbstractContextManager[None]:
-    """Add `--data-dir` to the `doctor` and `recover` commands that are suggested within the block, unless `data_dir` is empty."""
+    """Make the `doctor` and `recover` commands suggested within the block select `data_dir` by default, unless it is empty."""
     return typed_in(current_shell()._replace(data_dir=data_dir))
 
 

@@ -12,7 +12,7 @@ explains what the operator must decide and what would be lost. `tests/docs/test_
 whose commands do not match its kind.
 
 Templates are trusted and are not quoted. Values are untrusted, because they come from snapshots, member lists and file
-names. Each `{}` is replaced by one value, quoted as a single shell word. `tools/check_house.py` rejects f-strings that
+names. Each `{}` value, except a `Command`, is quoted as one shell word. `tools/check_house.py` rejects f-strings that
 interpolate a value into a command.
 
 An upper-case word such as FILE is a placeholder. The placeholders in `_SUBJECTS` are filled in from `known_values`, and
@@ -100,9 +100,9 @@ class CommandKind(Enum):
     READ_ONLY = auto()
     """The command does not change anything, for example `du`, `journalctl` or `kubectl get`."""
     ROUTINE = auto()
-    """The command starts or restarts a service, installs something new, or is a step documented by the distribution."""
+    """The command is a routine operation, such as a service restart or a step documented by the distribution."""
     OWN = auto()
-    """The command is a backstay command, which shows a plan and supports rollback if it makes changes."""
+    """The command is a backstay command, which has its own safeguards if it makes changes."""
 
 
 READ_ONLY, ROUTINE, OWN = CommandKind.READ_ONLY, CommandKind.ROUTINE, CommandKind.OWN
@@ -260,8 +260,8 @@ def fragment(template: str, *values: Word, note: str = "") -> Command:
 
 
 def advice(template: str, *values: Word) -> Sentence:
-    """Build a sentence from `template`. Commands in backticks are processed as in `suggest`, and values outside
-    backticks are inserted without quoting.
+    """Build a sentence from `template`. `sudo` and `backstay` commands in backticks are processed as in `suggest`.
+    Other values are not quoted.
     """
     pieces, left = list[str](), list(values)
     for position, text in enumerate(_IN_SENTENCE.split(template)):

@@ -1,4 +1,4 @@
-"""Find the compact revision of a running etcd. etcd itself reports it only together with a hash of all its data."""
+"""Find the compact revision of a running etcd without making it compute a hash of all its data."""
 
 from collections.abc import Callable
 

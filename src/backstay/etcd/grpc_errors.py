@@ -42,7 +42,7 @@ _TOKEN_REFUSALS = (
 """etcd error messages after which the client retries with a new auth token, as etcd's own client does."""
 
 MOST_LOGINS = 3
-"""The maximum number of authentication attempts per call. A new token can also be rejected if it is short-lived or if
+"""The limit on consecutive retries with a new auth token. A new token can also be rejected if it is short-lived or if
 users and roles are being changed.
 """
 

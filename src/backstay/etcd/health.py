@@ -37,7 +37,7 @@ class EndpointHealth:
     alarms: tuple[Alarm, ...] = ()
     problem: errors.BackstayError | None = None
     read_revision: int | None = None
-    """The revision returned by the linearizable read, or `None` if the read failed."""
+    """The revision confirmed by the linearizable read, or `None` if there is none."""
 
     @property
     def is_healthy(self) -> bool:

@@ -1,7 +1,7 @@
 """Find the address at which this machine can reach each member.
 
 A member advertises addresses that are valid on its own network, such as a container address or 127.0.0.1. An endpoint
-at which the member has already responded is therefore preferred, and an advertised address is used only if the expected
+at which the member has responded is therefore usually preferred, and an advertised address is used only if the expected
 member responds there.
 """
 

@@ -58,7 +58,7 @@ def read_metric(options: ConnectionOptions, endpoint: Endpoint, name: str) -> fl
 
 
 def read_page(options: ConnectionOptions, endpoint: Endpoint, path: str, seconds: float = _SECONDS) -> str:
-    """Fetch `path` from a member over HTTP and return the body, or an empty string if the request fails."""
+    """Fetch `path` from a member and return the body, or an empty string on a network or HTTP error."""
     connection = http_connection(endpoint.host or "localhost", endpoint.port, timeout=seconds)
     try:
         connection.sock = connect(endpoint, seconds)

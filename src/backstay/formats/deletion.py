@@ -18,7 +18,7 @@ class DeletedKeys:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MassDeletion:
-    """A mass deletion: the keys that are in `backup` but are missing from this host's next backup.
+    """A mass deletion: the keys in `backup` that this host found to be missing from a later backup.
 
     The keys are grouped by resource and namespace. A Namespace object is counted under the namespace of the same name.
     """
@@ -29,7 +29,7 @@ class MassDeletion:
     """Whether the deleted keys are objects of a Kubernetes cluster that still exists."""
     is_reported: bool
     """Whether this is the deletion that triggered the data loss warning. It may be a different deletion if another host
-    took the backup that is on hold, because that backup may have been taken after the reported loss.
+    reported the loss, because this host's backup may have been taken after that loss.
     """
     restored: float | None = None
     """The Unix time of the first backup that showed the deleted keys as restored. At least 90% of them must exist

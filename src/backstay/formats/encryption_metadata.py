@@ -4,7 +4,7 @@
     12 RULE      identifies the rule that selects a key for each value; absent while values are being re-encrypted
     18 INDEX     a copy of the file's consistent_index. If the two differ, another process has modified the file
 
-    0a 43 "k8s:enc:aesgcm:v1:store-630dcd29:" nonce ciphertext tag   12 08 ...   18 2a
+    0a 45 "k8s:enc:aesgcm:v1:store-630dcd29:" nonce ciphertext tag   12 08 ...   18 2a
 
 All etcd releases preserve this entry, including across a snapshot and restore.
 """

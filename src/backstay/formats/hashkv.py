@@ -91,8 +91,8 @@ class HashKV:
 
 
 def user_key(data: Buffer, start: int, end: int) -> bytes:
-    """Return the user key of the KeyValue in `data[start:end]`, or `b""` if the range is empty. Raises `FormatError` if
-    it is malformed.
+    """Return the user key of the KeyValue in `data[start:end]`, or `b""` if the range is empty. Raises `FormatError`
+    for a malformed key.
     """
     if start == end:
         return b""

@@ -4,7 +4,7 @@ The first line is the reason for the hold, such as `after this backup, etcd has 
 can write any text there. A second line is added once the keys are restored: `most keys are back`, and later
 `all keys are back since TIME`.
 
-Only this module depends on the wording of the file. New information must go in a separate file, because hosts running
+Only this module and `break_kind` define the wording. New information must go in a separate file, because hosts running
 older releases may share the directory and interpret any second line as a restore.
 """
 
@@ -38,7 +38,7 @@ class HoldFile(NamedTuple):
 
     @property
     def is_for_deletion(self) -> bool:
-        """Whether the retention hold was placed because keys were deleted. Such a hold is lifted once the keys are restored."""
+        """Whether the retention hold was placed because keys were deleted. It is lifted some time after the keys are restored."""
         return self.kind is not None and self.kind.is_deletion
 
 

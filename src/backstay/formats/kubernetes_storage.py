@@ -26,8 +26,8 @@ _KIND = 1
 _API_VERSION = 5
 _CONTROLLER = 6
 POD_MARKS = (b'"Pod"', b"\x0a\x03Pod")
-"""Byte patterns that occur in any object that is owned by a pod: the first for JSON and the second for protobuf. An
-object that contains neither can be ruled out without decoding it.
+"""Byte patterns that occur in any JSON or protobuf object that is owned by a pod, one pattern for each format. An
+object that contains neither is ruled out without decoding it.
 """
 
 OwnerReference = Mapping[str, object]

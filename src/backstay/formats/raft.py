@@ -7,8 +7,7 @@
     ConfChangeV2        1 transition    2 repeated { 1 type    2 node id }    3 context
     ConfState           1 voters    2 learners    3 voters_outgoing    4 learners_next (one tag per id)    5 auto_leave
 
-The context of a ConfChange is a member in JSON (see `formats.membership`), plus `isPromote` if the change was made
-through the API.
+The context of a ConfChange is a member in JSON (see `formats.membership`), with an optional `isPromote` field.
 
     08 01 10 01 18 01 22 62 ..                             Entry {ConfChange, term 1, index 1, 0x62 bytes of data}
     08 00 10 00 18 cdd2918bd2b881cf8e01 22 51 7b 22 69 ..  ConfChange {0, add, node 8e9e05c52164694d, {"i...}
@@ -70,8 +69,7 @@ class ConfChangeType(IntEnum):
 class ConfChange:
     """A Raft configuration change. `member` is None if the change has no context, as in a removal.
 
-    `is_promote` is None if the context has no `isPromote` field, which means that the change came from cluster
-    bootstrap or a restore rather than from the API.
+    `is_promote` is None if the context has no `isPromote` field, as in a change from cluster bootstrap or a restore.
     """
 
     kind: ConfChangeType

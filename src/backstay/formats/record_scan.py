@@ -63,8 +63,8 @@ class KeyspaceTotals:
     `snapshot status` counts this key.
     """
     last_version_gap: int = 0
-    """The latest revision at which a key's history has a gap, or 0 if there is none. A gap is a skipped version number,
-    or two consecutive deletions of the same key.
+    """The latest revision at which a gap was noted in a key's history, or 0. A gap is a skipped version number or a
+    repeated deletion in a compacted database.
     """
 
     @property
@@ -117,8 +117,8 @@ class KeyspaceSurvey:
     def feed_pages(self, pages: Iterable[RecordPage]) -> None:
         """Scan the next pages of records. One call with many pages is faster than many separate calls.
 
-        The loop handles only the common case: a put without a lease whose key is shorter than 128 bytes. Other records,
-        including suspicious ones, are passed to `_feed_unusual`.
+        The loop handles the common case: a put without a lease whose key is shorter than 128 bytes. Most other records
+        are passed to `_feed_unusual`.
         """
         unpack = mvcc.REVISION_STRUCT.unpack_from
         match_put = _PUT_FIELDS.match

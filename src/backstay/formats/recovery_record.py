@@ -15,8 +15,8 @@ from typing import Any
 class RecoveryRecord:
     """A record of one recovery.
 
-    `source_revision` is the revision of the restored data, and `raised_to` is the bumped revision at which the new
-    cluster started. `keys` is the number of restored keys, excluding events and keys with leases.
+    `source_revision` is the revision of the restored data, and `raised_to` is the new cluster's bumped revision. `keys`
+    is the number of restored keys, excluding events and keys with leases, or 0 if unknown.
     """
 
     member: str

@@ -15,7 +15,7 @@ _NEXT_VALUE = re.compile(rb'(?:[^",\[{]++|"(?:[^"\\]++|\\.?)*+"?)*+(?:[,\[{]|\Z)
 
 
 def has_too_many_values(json_text: bytes, limit: int) -> bool:
-    """Check whether a JSON text has more than `limit` values, without decoding it."""
+    """Estimate whether JSON has more than `limit` values, without decoding it."""
     if len(json_text) <= limit or sum(map(json_text.count, (b",", b"[", b"{"))) <= limit:
         return False
     return any(islice(_NEXT_VALUE.finditer(json_text), limit, None))

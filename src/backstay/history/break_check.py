@@ -238,8 +238,8 @@ class BreakCheck:
         self.broken = hold_before_break(self.ledger, found, self.max_key_loss) or self.broken
 
     def _try_to_hold(self, found: Compared) -> bool:
-        """Protect the backups from before any detected data loss by placing retention holds. Return False if a history
-        break was found but the hold could not be stored.
+        """Protect the backups from before any detected data loss by placing retention holds. Return False if the hold
+        for `found.broken` could not be stored.
         """
         try:
             self._hold(found)

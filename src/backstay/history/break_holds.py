@@ -1,8 +1,8 @@
 """Decides which backups to protect with a retention hold when etcd appears to have lost data (a history break). This
 works for any type of destination. Storage errors are propagated.
 
-Every host detects the same loss when it takes its next backup. Only the first host places a hold, so that the operator
-has to decide only once.
+Every host detects the same loss during its next backup. Normally only the first host places a hold, so that the
+operator has to decide only once.
 """
 
 from contextlib import suppress
@@ -104,8 +104,8 @@ def _unreported(ledger: Ledger, found: Compared, broken: Break, known: KnownBrea
 
 
 def _reported(known: KnownBreaks, *, is_reverted: bool) -> set[str]:
-    """Return the backups after which data loss (a history break) has already been detected, whether or not an operator
-    has resolved it.
+    """Return the backups after which a history break has already been detected, resolved or not, and those explicitly
+    allowed to expire.
     """
     # A hold normally also counts as a report for the backups that lead up to the held one. If this host was rolled
     # back, however, the other hosts have not seen the backups that are missing from its record. In that case, count
@@ -141,8 +141,7 @@ def _is_left_to_witness(ledger: Ledger, found: Compared, max_key_loss: float) ->
 
 def _hold_unremembered(ledger: Ledger, found: Compared, max_key_loss: float) -> Break | None:
     """Check for data loss when this host has no fingerprint of the previous backup to compare with. That backup's
-    unencrypted metadata is used instead. If the metadata indicates a history break, place a retention hold on the
-    backup.
+    unencrypted metadata is used instead. If the metadata indicates a history break, the backup may be put on hold.
     """
     if found.is_overtaken or (found.previous and not found.memory.is_outdated):
         return None

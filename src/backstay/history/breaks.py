@@ -1,8 +1,8 @@
 """Detects history breaks, in which etcd's data no longer follows on from the previous backup or many keys have
 disappeared.
 
-The last backup before a break may be the only copy of the lost data, so it is kept on hold until an operator decides
-what to do. This module does no I/O.
+The last backup before a break may be the only copy of the lost data, so it is kept on hold until the loss is resolved
+or accepted. This module does no I/O.
 """
 
 from collections.abc import Iterable, Sequence
@@ -93,7 +93,7 @@ def has_returned_to(state: Fingerprint, held: Fingerprint, since: Iterable[Finge
     though the data is still lost. After a compaction, the data therefore counts as back only in these cases:
 
     * etcd contains the backup's last write to a user key.
-    * One of the lost writes has reappeared, and none of the backup's user keys was created after that write.
+    * One of the lost writes has reappeared, and no key that would need restoring was created after that write.
     """
     if held.keys is None or not continues_whole(state, held, max_key_loss):
         return False
@@ -113,7 +113,7 @@ def with_evidence(open_breaks: Sequence[Finding], new: Break | None) -> tuple[Fi
     """Append the evidence for a newly detected data loss (history break) to the last finding in `open_breaks`, which
     lists the unresolved losses, oldest first.
 
-    These findings are built from retention holds. Holds are stored unencrypted, so they do not include the evidence.
+    These findings are built from retention holds, which are stored unencrypted and so may omit the evidence.
     """
     if new is None or not open_breaks:
         return tuple(open_breaks)
@@ -135,8 +135,8 @@ def revert_break(state: Fingerprint, forgotten_id: str, name: str, max_key_loss:
 def is_accepted(state: Fingerprint, backup_id: str, max_key_loss: float, since: Fingerprint | None = None) -> bool:
     """Check whether a deliberate recovery explains why etcd differs from a backup.
 
-    It does if the backup already existed when an operator confirmed the recovery, and etcd still contains the recovered
-    data. `since` is the backup's fingerprint (its revisions and record hashes), if known.
+    It does if the backup was available as a source for the recovery, and etcd still contains the recovered data.
+    `since` is the backup's fingerprint (its revisions and record hashes), if known.
     """
     recoveries = state.recoveries if since is None else state.recoveries_since(since)
     # Check every recovery, not just the last. The backup may have been known to an earlier recovery but not to a later
@@ -149,8 +149,8 @@ def deciding_recovery(state: Fingerprint, backup_id: str) -> RecoveryRecord:
     """Return the first recovery in `state` that considered the given backup as a source, or the last recovery if none
     did.
 
-    Callers use this recovery to tell production hosts from spare machines: only a host that was backing up the cluster
-    before the recovery may act on it. A later recovery would not work for this test, because a spare machine that was
+    Callers use this recovery to tell production hosts from spare machines: a production host was already backing up the
+    cluster before the recovery. A later recovery would not work for this test, because a spare machine that was
     recovered twice has backups from before its second recovery.
     """
     return next((recovery for recovery in state.recoveries if recovery.covers(backup_id)), state.recoveries[-1])

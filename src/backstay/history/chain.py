@@ -149,5 +149,5 @@ def _outcome(backup: StoredBackup) -> ComparisonResult | None:
 
 
 def _series(backup: StoredBackup) -> tuple[str, str] | None:
-    """Return an identifier for the state directory used to take `backup`, or None if it was taken without one."""
+    """Return an identifier for the state directory used to take `backup`, or None if it was not recorded."""
     return (backup.signer, backup.comparison.series) if backup.comparison and backup.comparison.series else None

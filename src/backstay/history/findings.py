@@ -21,8 +21,8 @@ nodes starts with an empty state directory.
 class Gap(NamedTuple):
     """A place in a sequence of backups where the later backups were not checked for data loss against an earlier one.
 
-    `last` is that earlier backup, and `source` is the `--from` value that selects it. `release` tells the operator how
-    to allow the backup to expire.
+    `last` is that earlier backup, and `source` is its address or file name. `release` tells the operator how to allow
+    the backup to expire.
     """
 
     last: StoredBackup

@@ -95,7 +95,7 @@ def kind_of(key: bytes, lease: int) -> KeyKind:
 
 
 def is_counted(key: bytes, lease: int) -> bool:
-    """Check whether the loss of this key would count towards `max_key_loss`. Only keys written by users count,
+    """Check whether the loss of this key could count towards `max_key_loss`. Only keys written by users count,
     excluding workloads and keys that expire.
     """
     return kind_of(key, lease) is KeyKind.USER and resource_of(key) not in _WORKLOADS
@@ -146,7 +146,9 @@ class Folder(NamedTuple):
 
 @dataclass(slots=True)
 class KeyTable:
-    """The live keys of a fingerprint, in key order. They are stored in parallel arrays, which use far less memory than objects."""
+    """The live keys of a fingerprint, normally in key order. They are stored in parallel arrays because objects use far
+    more memory.
+    """
 
     hashes: array[int] = field(default_factory=_numbers)
     create_revisions: array[int] = field(default_factory=_numbers)
@@ -219,7 +221,7 @@ class KeyTable:
 
     def followed_keys(self, *, with_rollouts: bool = False) -> Iterator[tuple[int, Folder]]:
         """Yield the keys that would have to be restored after a deletion, each as its hash and its group (resource and
-        namespace). If the table has no groups (`folders`), these are all user keys that do not expire.
+        namespace). If the table has no groups (`folders`), user workloads are not filtered out.
 
         Set `with_rollouts` to include ReplicaSets and ControllerRevisions, which a restore also recreates.
         """
@@ -285,12 +287,12 @@ class Fingerprint:
 
     @property
     def counted_keys(self) -> int | None:
-        """The number of etcd keys that the mass deletion check (`max_key_loss`) takes into account, or None if unknown."""
+        """The number of etcd keys that can count towards a mass deletion (`max_key_loss`), or None if unknown."""
         return None if self.keys is None or self.keys.resources is None else sum(self.keys.resources.values())
 
     @property
     def is_empty(self) -> bool:
-        """Whether etcd is known to contain only keys that a Kubernetes control plane creates automatically."""
+        """Whether etcd is known to contain only keys that are classified as built into Kubernetes."""
         return self.keys is not None and not self.keys.count(KeyKind.USER, KeyKind.USER_EXPIRING)
 
     @property

@@ -1,8 +1,8 @@
 """Finds the best sources for a recovery by discarding every candidate whose data is contained in another candidate.
 Those that remain are called heads, as in a git commit graph.
 
-If only one remains, it is the correct choice. If several remain, each contains data that the others are missing, and
-the operator must choose. This module does no I/O.
+If only one remains, it is the correct choice. Otherwise, each may have data that the others are missing, and the
+operator may have to choose. This module does no I/O.
 """
 
 import math
@@ -37,9 +37,7 @@ class KnownState:
     is_partial: bool = False
     """Whether records may be missing, as in a salvaged database. If so, a missing key was not necessarily deleted."""
     is_doubtful: bool = False
-    """Whether the data may come from a clone of the cluster. If so, it is never treated as a newer version of another
-    candidate's data.
-    """
+    """Whether the data may come from a clone of the cluster. If so, it never supersedes another candidate."""
 
     @cached_property
     def _relations(self) -> dict[KnownState, Relation]:
@@ -69,12 +67,12 @@ class KnownState:
 
 
 def find_heads(states: Sequence[KnownState], max_key_loss: float) -> list[KnownState]:
-    """Return the recovery candidates that no other candidate supersedes (the heads), highest revision first. Of several
-    equal candidates, the first one in `states` is kept.
+    """Return the recovery candidates that no other candidate supersedes (the heads), starting with the highest
+    revision. Of equal candidates, the first in `states` is normally kept.
 
     A series of small deletions must not hide a large loss. If a candidate is from before an unresolved data loss, it is
     therefore not enough for a head to supersede it through an intermediate candidate. In that case, the intermediate
-    candidate is returned too. The older candidate is also returned if it has keys that the intermediate one is missing.
+    candidate is returned too. So is the older candidate if it has keys that the intermediate one is missing.
     """
     ordered = sorted(states, key=lambda state: (-state.fingerprint.revision, state.is_doubtful, state.is_partial))
     heads: list[KnownState] = []

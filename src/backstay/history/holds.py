@@ -34,8 +34,8 @@ class LastState(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KeptBackup:
-    """The last backup that one destination received before etcd lost data. `since` is the time of the backup, and
-    `until` is the time at which the loss was detected.
+    """A backup that one destination retains from before etcd lost data. `since` is the time of the backup, and `until`
+    is the time at which the loss was detected.
     """
 
     name: str
@@ -71,7 +71,7 @@ class KeptBackup:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LossFinding(Finding):
-    """A finding that etcd has lost data, as seen from one backup destination. `history.events` merges the findings from
+    """A finding that etcd may have lost data, as seen from one destination. `history.events` merges the findings from
     all destinations into one message.
     """
 

@@ -4,10 +4,10 @@ the backup's fingerprint: the revisions and hashes that are compared to detect d
     STATE/history/<cluster>/<destination>/<number>
     STATE/history/<cluster>/<destination>/pending      the backup being stored; identifies an interrupted run
 
-The highest-numbered file describes the latest backup. An older file is kept if no later backup continues its revision
-history, or if it describes the regular backup before an extra (unscheduled) backup.
+The highest-numbered file describes the latest backup. An older file is normally kept if no later backup continues its
+revision history, or if it describes the regular backup before an extra (unscheduled) one.
 
-The files can be read without a decryption key or access to backup storage, and they survive the loss of etcd's disk.
+The files can be read without a decryption key or access to backup storage, and survive the loss of etcd's disk.
 """
 
 import contextlib
@@ -48,7 +48,7 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LastBackup:
-    """A backup taken by this host. `id` has the format that `RecoveryRecord.covers` expects, and `name` is the name
+    """A backup, normally taken by this host. `id` has the format that `RecoveryRecord.covers` expects, and `name` is
     shown to users.
     """
 
@@ -65,8 +65,8 @@ class LastBackup:
     """
     path: Path | None = None
     compared_since: int | None = None
-    """The revision of this host's first backup in this destination. The host's data loss checks start at this revision,
-    so they have not protected any backup from before an earlier loss of keys.
+    """The lowest revision of this host's backups in this destination. The host's data loss checks start at this
+    revision, so they have not protected any backup from before an earlier loss of keys.
     """
     cluster_id: str = ""
     """The etcd cluster ID in hex, or empty if unknown."""
@@ -80,12 +80,12 @@ class LastBackup:
     otherwise identical.
     """
     key_counts: tuple[KeyCount, ...] = ()
-    """The number of keys in this backup and in earlier backups at the same destination. Another destination that was
+    """A sample of the key counts of this host's backups at the same destination. Another destination that was
     unavailable for a while has no counts for that period, so its data loss check uses these instead.
     """
     is_extra: bool = False
-    """Whether this is an extra (unscheduled) backup that found no evidence of data loss. The host's record of such a
-    backup does not replace its record of the preceding regular backup; both are kept.
+    """Whether this is an extra (unscheduled) backup. If it found no evidence of data loss, the host's record of it does
+    not replace the record of the preceding regular backup; both are kept.
     """
 
     def recorded_keys(self, *, is_break: bool) -> int | None:
@@ -441,7 +441,7 @@ def _read_directory(directory: Path) -> list[LastBackup]:
 def _read_file(path: Path) -> LastBackup | None:
     """Read a backup record, or return None if the file is unreadable.
 
-    A backup with an unreadable record is never compared, so it does not expire and `status` reports it.
+    A backup with an unreadable record cannot be compared, so it is normally retained and reported.
     """
     try:
         with path.open("rb") as file:

@@ -33,7 +33,7 @@ class Compared:
     finished: Sequence[LastBackup] = ()
     """The host's recorded backups, excluding the interrupted backup."""
     last: LastBackup | None = None
-    """The earlier backup with which the new backup was compared, or None if there was none."""
+    """The earlier backup that serves as the baseline for the new one, or None if there is none."""
     after_last: Break | None = None
     """The evidence of data loss (a history break) that was found by comparing with the baseline backup `last` or the
     changes archived after it, if any.
@@ -63,8 +63,8 @@ class Compared:
 
 
 class BreakHold(NamedTuple):
-    """An active retention hold that protects the backups from before a data loss (history break). `backups` starts with
-    the last backup that was taken before the loss by the host that reported it.
+    """An active retention hold that protects the backups from before a data loss (history break). The first entry in
+    `backups` determines the reported time of the loss.
     """
 
     id: str
@@ -91,8 +91,8 @@ class KnownBreaks(NamedTuple):
 class LastCopy(NamedTuple):
     """A backup that may be the last remaining copy of data that etcd has lost.
 
-    The loss was detected by comparing etcd with a baseline backup. `is_later` is true if this backup was taken after
-    the baseline but before etcd's history diverged.
+    The loss was detected by comparing etcd with a baseline backup. `is_later` marks a backup that may be newer than the
+    baseline but still precede the loss.
     """
 
     name: str
@@ -111,7 +111,7 @@ class ReleaseReason(Enum):
 
 class Ledger(Protocol):
     """The backups of one cluster in one destination, with the holds that protect backups from deletion and the releases
-    that allow backups to expire. All methods propagate storage errors.
+    that let backups expire. Most methods propagate storage errors.
     """
 
     holds_first: bool
@@ -127,7 +127,7 @@ class Ledger(Protocol):
         """Return the backups from all hosts, in order within each lineage."""
 
     def own_backups_since(self, known: Sequence[LastBackup]) -> Iterable[StoredBackup]:
-        """Return the backups that this host stored after those in `known`, which are the backups in its local state.
+        """Return stored backups that may be missing from this host's local state. `known` lists its latest entries.
         Used by `LastBackups.recall`.
         """
 
@@ -135,12 +135,12 @@ class Ledger(Protocol):
         """Return the most recent backup before the `new` one, considering only backups that may have been taken by this host."""
 
     def last_copies(self, found: Compared) -> Sequence[LastCopy]:
-        """Return the backups that may still contain the lost data, oldest first. These are the previous backup and any
-        later ones that may also have been taken before the loss.
+        """Return the backups that may still contain the lost data, oldest first. These are normally the previous backup
+        and some later ones that may also precede the loss.
         """
 
     def measures(self, backup: StoredBackup) -> Measures | None:
-        """Return the metadata of `backup` that is readable without a decryption key, or None if it is corrupt."""
+        """Return the metadata of `backup` that needs no decryption key. May return None if it is corrupt."""
 
     def counts_since(self, time: datetime) -> Iterable[KeyCount]:
         """Return the key counts of all hosts' backups taken after `time`."""
@@ -154,8 +154,8 @@ class Ledger(Protocol):
         """Return a backup's ID in the format that `RecoveryRecord.covers` expects, or an empty string if it is unknown."""
 
     def is_new_host(self, found: Compared, name: str) -> bool:
-        """Check whether this host did not start backing up the cluster until after the recovery. Such a host may be a
-        spare machine rather than part of production. `name` is an earlier backup of the cluster.
+        """Check whether this host may be a spare machine rather than part of production, typically because it took no
+        backups before the recovery. `name` is an earlier backup of the cluster.
         """
 
     def has_revoked_host(self, recovery: RecoveryRecord) -> bool:
@@ -185,8 +185,8 @@ class Ledger(Protocol):
         """Return the backups that cannot expire yet because no later backup has been compared with them to check for data loss."""
 
     def deletion_holds(self) -> DeletionHolds:
-        """Return the active retention holds that were set after a deletion and are lifted once the deleted keys have
-        been restored.
+        """Return the active retention holds that were set because of a deletion and are lifted after the keys have been
+        restored.
         """
 
     def hold(self, names: Sequence[str], broken: Break, found: Compared) -> None:

@@ -41,8 +41,8 @@ class Releases(NamedTuple):
 
 
 def uncompared(backups: Sequence[StoredBackup], releases: Releases, lost: Collection[str] = ()) -> frozenset[str]:
-    """Return the IDs of the backups that must not expire yet. A backup may expire once a later backup has been compared
-    with it to check for data loss, or once an operator has released it.
+    """Return the IDs of the backups that must not expire yet. A backup may expire once a comparison with a later backup
+    has shown no data loss, or once an operator has released it.
 
     `backups` must list each chain of backups (lineage) in order, including expired backups. `lost` lists the backups
     that cannot be restored. If one of them would have to be retained, its predecessor is retained instead.

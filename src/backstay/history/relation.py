@@ -15,7 +15,7 @@ from backstay.history.fingerprint import BUMP_KEY, LASTING, Fingerprint, KeyKind
 from backstay.repository.points.source import RecordIndex
 
 _BLOCK = 1024
-"""The block size, in records, for comparing the record hashes of two fingerprints. Whole blocks are compared until one differs."""
+"""The block size, in records, for comparing the record hashes of two fingerprints. Identical blocks can be skipped."""
 
 
 class Relation(Enum):
@@ -74,8 +74,8 @@ def missing_keys(state: Fingerprint, other: Fingerprint) -> int | None:
 
 
 def last_common_write(state: Fingerprint, other: Fingerprint) -> int:
-    """Return the revision of the last write that both versions of the data are known to share, or 0 if there is none. A
-    write is shared if both fingerprints list the same create or mod revision for the same key.
+    """Return the revision of the last write that both versions of the data are known to share, or 0 if there is none.
+    This compares the create and mod revisions of keys that have the same create revision in both.
     """
     own = state.keys
     others = other.keys
@@ -203,8 +203,8 @@ def _revisions_fit(later: Fingerprint, earlier: Fingerprint) -> bool:
 
 
 def _compaction_explains(later: Fingerprint, earlier: Fingerprint, overlap: _Overlap) -> bool:
-    """Check whether compaction explains the differences between two etcd states. Every record that appears in only one
-    of the states must be one that compaction could have removed from the other.
+    """Check whether compaction explains the records that appear in only one of two etcd states. Records after the
+    revision of `earlier` are ignored, as are revision bumps that appear only in `later`.
     """
     old, new = earlier.records, later.records
     if old is None or new is None:

@@ -92,7 +92,7 @@ def _has_archive_of_break(name: str, catalogue: Catalogue) -> bool:
 def left_behind(repository: Repository, catalogue: Catalogue) -> dict[str, str]:
     """Explain which backups cannot expire, and why. The result is keyed by backup ID.
 
-    A backup can expire only after a later backup has been compared with it to check for data loss. Two kinds of backup
+    A backup normally cannot expire until a later backup has been checked against it for data loss. Two kinds of backup
     that have not been compared are omitted:
     * the last backup of a host that is only waiting for its turn to take the next one;
     * backups that are on hold because of a history break.
@@ -255,8 +255,8 @@ def stored_backup(point: Manifest) -> StoredBackup:
 
 
 def _break_holds(repository: Repository) -> list[Hold]:
-    """Return all holds for history breaks. If any is corrupt, return an empty list so that no loss is treated as
-    accepted; `status` reports the corruption.
+    """Return all holds for history breaks. If corruption makes the read fail, return an empty list so that no loss is
+    treated as accepted; `status` reports it.
     """
     with suppress(*DAMAGE):
         return read_break_holds(repository)

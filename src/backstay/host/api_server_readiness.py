@@ -28,8 +28,8 @@ for example after a reboot.
 CLOSED = (401, 403)
 """The HTTP status codes with which a healthy API server rejects anonymous requests.
 
-An API server that is starting also rejects requests until it has loaded its roles from etcd, so the status must persist
-for `CLOSED_SECONDS`.
+An API server that is starting also returns 403 until it has loaded its roles from etcd, so that status must persist for
+`CLOSED_SECONDS`.
 """
 CLOSED_SECONDS = 15.0
 

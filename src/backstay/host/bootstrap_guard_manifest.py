@@ -8,7 +8,7 @@ create a new cluster next to the old one, behind the same load balancer. With th
 rejoins the cluster. Discovery flags are removed because etcd rejects them in combination with `--initial-cluster`.
 
 Only these lines of the manifest are edited, so comments and ordering are preserved. `recover` adds the guard, and
-`doctor` reports manifests that do not have it.
+`doctor` may report that it is missing.
 """
 
 import re
@@ -63,7 +63,7 @@ def is_guarded(settings: Mapping[str, str]) -> bool:
 
 
 def _with_more(lines: list[str], missing: Mapping[str, str]) -> list[str]:
-    """Return `lines` with the `missing` flags inserted after etcd's first flag, using the same indentation."""
+    """Return `lines` with the `missing` flags inserted after the first flag, using the same indentation."""
     for number, line in enumerate(lines):
         found = re.match(r"^(\s*-\s+)--[a-z-]+=", line)
         if found is not None:

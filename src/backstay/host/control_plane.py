@@ -24,7 +24,7 @@ STOP_ORDER = (API_SERVER, *CONTROLLERS, ETCD)
 """The order in which to stop the control-plane components: etcd's clients first, then etcd."""
 
 KUBELET = "kubelet.service"
-"""The kubelet's systemd unit, which must be running for static pods to run."""
+"""The systemd unit of the kubelet, which starts static pods."""
 
 
 class Supervisor(Enum):

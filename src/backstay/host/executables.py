@@ -2,7 +2,7 @@
 kept open and run through its file descriptor.
 
 backstay usually runs as root, and any user or pod can create a binary named `etcd`. A binary is therefore trusted only
-if nobody except root or the current user could have controlled its content.
+if it is controlled or already being run by root or the current user.
 """
 
 import os

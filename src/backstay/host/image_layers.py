@@ -1,7 +1,7 @@
 """Finds a binary in the layers of a container image without mounting or unpacking the image.
 
 Upper layers hide lower ones. Symlinks are resolved within the image and never lead to host files. A binary in an
-unpacked layer is run in place, and a binary in a tar layer is copied into memory, so no disk space is needed.
+unpacked layer normally runs in place, and one in a tar layer is copied into memory, so no disk space is needed.
 """
 
 import contextlib

@@ -53,7 +53,7 @@ class StoredImage:
 
 
 def stored_images(files: HostFiles, is_wanted: Wanted) -> list[StoredImage]:
-    """Return the images whose full names satisfy `is_wanted`, from all image storage that the current user can read. An
+    """Return the images whose full names satisfy `is_wanted`, from the known storage locations that are readable. An
     image may appear more than once.
     """
     docker = _setting(files, "/etc/docker/daemon.json", json.loads, "data-root") or "/var/lib/docker"

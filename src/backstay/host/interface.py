@@ -30,8 +30,8 @@ class Process:
     """A running process.
 
     * `arguments`: the full command line, including the command name
-    * `is_workload`: whether it runs in a pod created through the API server or in a `backstay lab` practice cluster
-    * `is_stopped`: whether it has been suspended by a signal
+    * `is_workload`: whether it runs in a non-static pod other than backstay's or in a `backstay lab` practice cluster
+    * `is_stopped`: whether a signal or debugger stopped it
     * `unit`, `static_pod`: its systemd unit and static pod UID according to its cgroup, or empty if not applicable
     * `container_root`: the path to its file system, if that differs from the host's
 
@@ -97,7 +97,7 @@ class Listener:
 
 @dataclass(frozen=True, slots=True)
 class Connection:
-    """An established TCP connection to a local port. `pid` is the client process, if it runs on this machine."""
+    """An established TCP connection to a local port. `pid` is the client process, if it is local and visible."""
 
     local_port: int
     remote_address: str

@@ -92,7 +92,7 @@ class Log:
     """The lines that etcd has logged since it last became ready, oldest first. A line without a timestamp is given the
     time of the previous line.
 
-    * `place`: the log file, or the command that displays the log
+    * `place`: the log's source, such as a file or a command
     * `killed`: the number of consecutive times that etcd was stopped within minutes of starting
     * `undated`: the number of lines without a timestamp at the end of the log
     * `modified`: the log file's modification time
@@ -177,7 +177,7 @@ class Log:
         return [DatedLine(time.timestamp(), text) for time, text in lines if time is not None]
 
     def since(self, moment: datetime) -> Log:
-        """Return a copy of the log without the lines that are known to be older than `moment`."""
+        """Return a log of the lines that follow the last line dated before `moment`."""
         older = (number + 1 for number, time in enumerate(self.times) if time is not None and time < moment)
         first = max(older, default=0)
         return Log(self.place, self.lines[first:], self.times[first:])
@@ -248,7 +248,9 @@ def fatal_text(line: str) -> str:
 
 
 def is_error(line: str) -> bool:
-    """Check whether a log line has level error or higher, or is a Go panic. Errors that are known to be harmless are ignored."""
+    """Check whether a log line is an etcd or Docker error, a fatal error or a Go panic. Errors known to be harmless are
+    ignored.
+    """
     return _ERROR.search(line) is not None and _NO_ERROR.search(line) is None
 
 

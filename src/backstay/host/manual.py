@@ -1,7 +1,7 @@
 """Finds manually started etcd processes on this host, such as `backstay serve` in a terminal.
 
-The settings of such an etcd exist only in its process, which has usually exited by the time a recovery needs them. Each
-backup therefore saves the command line as a JSON `ManualStart`, in one file per data directory.
+The settings of such an etcd exist only in its process, which has usually exited by the time a recovery needs them. Most
+backups therefore save the command line as a JSON `ManualStart`, in one file per data directory.
 """
 
 import hashlib
@@ -148,7 +148,7 @@ def save_start(found: ManualEtcd, state: Path) -> None:
 def is_printable_setting(name: str, value: str) -> bool:
     """Check whether an environment variable is an `ETCD_` setting that is safe to save and print.
 
-    etcd itself does not read secrets from its environment, but wrapper scripts and clients do.
+    etcd itself rarely reads secrets from its environment, but wrapper scripts and clients do.
     """
     if not _VARIABLE.fullmatch(name) or _LOGIN_IN_URL.search(value):
         return False
@@ -192,8 +192,8 @@ def _start_of(process: Process, host: Host) -> ManualStart:
 
 
 def _as_typed(arguments: Sequence[str], search_path: str) -> tuple[str, ...]:
-    """Return the command line as the user typed it. If it runs the `backstay` script, remove the interpreter that the
-    kernel inserted before the script name.
+    """Return the command line as the user typed it. If it runs the `backstay` script on PATH, remove the interpreter
+    that the kernel inserted before it.
     """
     script = shutil.which("backstay", path=search_path)
     if script is not None and script in arguments[1:2]:

@@ -1,6 +1,6 @@
 """Provides AWS credentials for S3, Object Lock and KMS, from the access key in the environment or else from botocore.
 
-botocore supports the same sources as the `aws` command: profiles, SSO, roles, `credential_process`, IRSA, Pod Identity
+botocore supports most of the `aws` command's sources: profiles, SSO, roles, `credential_process`, IRSA, Pod Identity
 and instance roles. It runs in a child process (`botocore_credentials`), because it only reads settings from
 `os.environ` and because a credential helper may hang.
 """

@@ -7,7 +7,6 @@
                --> conversion (JSON as the API server returns it)
 
 `objects` is the entry point and reads a source; `audit`, `compare`, `export`, `history` and `restore` also read whole
-sources. `api_server` connects to a cluster. The modules that decode keys and values are pure functions of their input
-bytes. A stored value may be malformed or malicious, in which case the result is an object with a `Problem`, never an
-exception.
+sources. `api_server` connects to a cluster. Apart from decryption, decoding is a pure function of the input bytes. A
+stored value may be malformed or malicious, in which case the result is an object with a `Problem`, never an exception.
 """

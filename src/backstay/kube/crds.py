@@ -34,7 +34,7 @@ def is_v1beta1(value: JsonObject) -> bool:
 
 
 def as_v1(value: JsonObject) -> JsonObject:
-    """Convert a stored CRD to v1. Malformed parts are left unchanged instead of raising an error."""
+    """Convert a stored CRD to v1. Malformed parts do not raise an error."""
     spec = value.get("spec")
     if not isinstance(spec, dict):
         return {**value, "apiVersion": V1}

@@ -1,17 +1,16 @@
-"""Detects the encoding of a value from its first bytes: protobuf in the Kubernetes envelope, JSON, CBOR, YAML, text or
-encrypted.
+"""Detects the encoding of a value from its first bytes: protobuf in the Kubernetes envelope, JSON, CBOR, YAML or text.
 
-    6b 38 73 00                  "k8s" NUL, then a runtime.Unknown:
-        0a len  { 0a apiVersion, 12 kind }      runtime.TypeMeta: 1 apiVersion, 2 kind
-                                                (meta/v1.TypeMeta differs: 1 kind, 2 apiVersion)
-        12 len  object                          the message identified by apiVersion and kind
-        1a 00   contentEncoding                 22 00   contentType: both always empty
-    d9 d9 f7                     CBOR (feature gate CBORServingAndStorage)
-    7b                           JSON, ends with a newline
-    "k8s:enc:"                   encrypted at rest: see `encryption`
-    "azhzAA"                     base64-encoded protobuf, left over from etcd 2
+6b 38 73 00                  "k8s" NUL, then a runtime.Unknown:
+    0a len  { 0a apiVersion, 12 kind }      runtime.TypeMeta: 1 apiVersion, 2 kind
+                                            (meta/v1.TypeMeta differs: 1 kind, 2 apiVersion)
+    12 len  object                          the message identified by apiVersion and kind
+    1a 00   contentEncoding                 22 00   contentType: both always empty
+d9 d9 f7                     CBOR (feature gate CBORServingAndStorage)
+7b                           JSON, ends with a newline
+"k8s:enc:"                   encrypted at rest: see `encryption`
+"azhzAA"                     base64-encoded protobuf, left over from etcd 2
 
-    6b 38 73 00  0a 09 0a 02 76 31 12 03 50 6f 64  12 02 0a 00  1a 00 22 00       v1 Pod with empty metadata
+6b 38 73 00  0a 09 0a 02 76 31 12 03 50 6f 64  12 02 0a 00  1a 00 22 00       v1 Pod with empty metadata
 """
 
 import base64

@@ -111,7 +111,7 @@ def cleanup_finalizers(json: JsonObject | None) -> tuple[str, ...]:
 
 
 def without_deletion(json: JsonObject) -> JsonObject:
-    """Return a copy of the object as it was before its deletion started."""
+    """Return a copy of the object without its deletion metadata."""
     marks = ("deletionTimestamp", "deletionGracePeriodSeconds")
     metadata = {name: value for name, value in mapping(json, "metadata").items() if name not in marks}
     if "finalizers" in metadata:

@@ -5,8 +5,8 @@
     /<prefix>/<resource path>/<name>                     /registry/minions/node-1
 
 Names cannot contain a slash, so the number of segments shows whether an object is namespaced, even if its resource is
-unknown. A first segment that contains a dot is an API group, because custom groups must contain a dot and built-in
-directories do not.
+unknown. A first segment that contains a dot is an API group, because custom groups must contain a dot and resource
+names do not.
 
 The prefix is the API server's `--etcd-prefix`. It is usually `/registry`, but OpenShift uses `/kubernetes.io` and
 `/openshift.io`.
@@ -40,7 +40,7 @@ def _built_in() -> Resources:
 
 
 class Layout:
-    """The mapping between a cluster's objects and their etcd keys. `resources` includes the resources defined by the
+    """The mapping between a cluster's objects and their etcd keys. `resources` may include resources defined by the
     cluster's CRDs.
     """
 

@@ -2,7 +2,7 @@
 objects.
 
 As in kubectl, the arguments are either types followed by names, or TYPE/NAME pairs. Full etcd keys are also accepted.
-The namespace is `default` unless the user selects another namespace or all namespaces. This module also prints a hint
+In `ask`, the namespace is `default` unless the user selects another or all namespaces. This module also prints a hint
 to stderr when no objects match.
 """
 

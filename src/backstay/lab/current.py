@@ -43,9 +43,7 @@ class Current:
         return Scene(self.place, self.settings, host=self.settings.hosts[0])
 
     def keep(self) -> None:
-        """Save the learner's progress. On failure, the previously saved progress is kept and the error is stored in
-        `not_saved`.
-        """
+        """Save the learner's progress atomically. On failure, the error is stored in `not_saved`."""
         try:
             write_attempt(self.place, self.attempt)
         except BackstayError as problem:

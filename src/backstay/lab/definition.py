@@ -59,10 +59,10 @@ class Words:
 @dataclass(frozen=True, slots=True)
 class Fact:
     """A condition that the learner must meet to complete a lab. `why_not` returns an empty string if the condition is
-    met, and otherwise a one-sentence diagnosis.
+    met, and otherwise a short diagnosis.
 
     If `is_kept` is set, the condition is true from the start and the learner must not break it. It is shown as met only
-    once all preceding conditions are met. Until then, the learner sees the `still_safe` message, which says what has
+    once all preceding conditions are met. Until then, the learner may see the `still_safe` message, which says what has
     not been lost.
     """
 

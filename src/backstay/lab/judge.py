@@ -44,8 +44,8 @@ class Judgement:
 
     @property
     def held(self) -> int:
-        """The number of the lab's success conditions that are met. Answering the lab's opening question correctly
-        counts as one condition.
+        """The number of success conditions that are shown as met. Answering the lab's opening question correctly counts
+        as one condition.
         """
         return sum(row.standing is FactState.YES for row in self.rows)
 

@@ -160,8 +160,8 @@ class Practice:
             return current, supervisor
 
     def resume(self, start: Start, name: str = "") -> tuple[Current, Supervisor]:
-        """Resume the lab `name`, or the most recently paused lab by default. If another lab is running, it is paused.
-        Raises `LabAbsent` if there is no attempt to resume.
+        """Resume the lab `name`, or the current lab by default. If another lab is running, it is paused. Raises
+        `LabAbsent` if there is no attempt to resume.
         """
         refuse_machine()
         if name and name != self.progress.current:

@@ -1,4 +1,4 @@
-"""Configures the lab's shell, which shows a timer in its prompt, puts the lab's commands first on the PATH and has no
+"""Configures the lab's shell, which shows a timer in its prompt, puts the lab's commands first on the PATH and limits
 access to the learner's real clusters.
 
 The shell does not inherit `KUBECONFIG`, `ETCDCTL_*`, `BACKSTAY_*` or cloud credentials.
@@ -105,7 +105,7 @@ def lab_variables(lab: Lab, settings: LabSettings) -> dict[str, str]:
 
 
 def real_etcd(named: Path | None, environment: Mapping[str, str]) -> EtcdProgram | None:
-    """Return the real etcd binary for a lab: `named` if given, otherwise the first etcd on the PATH that is not a lab's
+    """Return the real etcd binary for a lab: `named` if given, otherwise the first etcd found that is not a lab's
     wrapper script.
 
     Returns None if no binary is found or the binary is backstay.

@@ -23,7 +23,7 @@ this, both runs may have seen the same changes.
 
 def may_restart(extra_backups: Iterable[datetime], now: datetime) -> bool:
     """Check whether the rate limit allows another extra backup to restart the change archive. `extra_backups` contains
-    the times of all previous extra backups, whatever triggered them.
+    the times of the previous extra backups or attempts to count.
     """
     times = of_last_day(extra_backups, now)
     if len(times) >= len(_PAUSES):
@@ -37,7 +37,7 @@ def is_abandoned(archived: int, samples: Sequence[tuple[int, int]]) -> bool:
 
     An old timestamp is not enough to conclude this, because nothing is archived while etcd is idle. etcd must also have
     changed since then. This is determined from `samples`, the `(time, revision)` pairs that this host has observed,
-    newest last. A wrong result causes an unnecessary snapshot but does not lose data.
+    newest last. A false alarm causes an unnecessary snapshot but does not lose data.
     """
     now, newest = samples[-1]
     lacks_change = any(second > archived and revision != newest for second, revision in samples)

@@ -39,7 +39,7 @@ class Timing:
     * `lateness`: the maximum delay between a backup becoming due and the caller starting it.
     * `usual_allowance`: the time allowed for a backup by default.
     * `first_retry`: the delay before retrying after the first failure. It doubles with each further failure.
-    * `longest_retry`: the maximum retry delay, which defaults to a fifteenth of the RPO.
+    * `longest_retry`: the limit for this doubling, by default a fifteenth of the RPO.
     """
 
     lateness: timedelta = LATENESS
@@ -108,7 +108,7 @@ class NextRun:
     """When the next backup starts, and why.
 
     `deadline` is the time by which another backup must succeed to meet the RPO. `holds` is true if the next backup will
-    meet that deadline, assuming that it begins at `start` and takes no longer than the time estimated by `allowance`.
+    meet that deadline, assuming that it begins at `start` (or now, if overdue) and takes no longer than `allowance`.
     Both fields are None if no backup has succeeded yet.
     """
 

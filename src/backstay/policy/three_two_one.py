@@ -2,7 +2,7 @@
 
 The cluster's live data counts as one of the three. The check also requires a copy in object storage, and a plain
 snapshot that is readable without backstay so that recovery does not depend on a single format. `config.objectives`
-checks the configured destinations, and `agent` checks the destinations that currently contain a valid backup.
+checks the configured destinations, and `agent` checks the destinations that are currently up to date.
 """
 
 from collections.abc import Sequence

@@ -47,7 +47,7 @@ class Tier:
     """A named backup policy that defines a schedule, retention, RTO and RPO. Raises `ValueError` if the settings are
     inconsistent.
 
-    `archive` is the point-in-time recovery window, or None if there is no change archive. If `schedule` is set, `every`
+    `archive` is the point-in-time recovery window, or None if the tier does not set one. If `schedule` is set, `every`
     is its shortest interval. If `thinning` is set, `keep` is the time span that it covers. Days, weeks and months are
     calculated in `zone`.
     """
@@ -130,8 +130,8 @@ def retention_of(every: Period, keep: Period, archive: Period | None = None, zon
     """Build a retention policy that keeps one backup per interval (`every`) for the period `keep`. It also keeps all
     recent backups, including their revision history.
 
-    `archive` is the period covered by the change archive. No backups in that period are deleted, because restoring to a
-    time between two backups requires both of them.
+    `archive` is the period covered by the change archive. All its backups are kept, up to `keep`, because restoring to
+    a time between two backups requires both.
     """
     youngest = EVERY_POINT_WITHIN if archive is None else max(EVERY_POINT_WITHIN, archive.length)
     return Policy((Rule(every, keep),), all_within=min(youngest, keep.length), zone=zone)

@@ -22,7 +22,7 @@ class EarlierRecovery:
     is_recorded: bool = True
     is_rolled_back: bool = False
     joining: frozenset[str] = frozenset()
-    """The names of the hosts that were instructed to join the recovered cluster."""
+    """The names of the other hosts in the recovery plan, including lost hosts."""
 
     def has_made(self, state: Fingerprint) -> bool:
         """Check whether this is the most recent recovery in the history of the given etcd data, which `state` summarises."""
@@ -94,9 +94,9 @@ def _is_of(etcd: Installation, directory: Path, endpoint: str, host: Host) -> bo
     """Check whether a past recovery was performed on this etcd installation, based on the data directory and endpoint
     that the recovery recorded.
 
-    A matching data directory is conclusive. The data may have been moved since, so the endpoint is compared as a
+    A matching data directory is conclusive. The data may have been moved since, so the endpoint is normally used as a
     fallback. It counts only if no other etcd uses the recorded directory, because one container may have taken over
-    another container's address.
+    another one's address.
     """
     if etcd.data_dir is not None and etcd.data_dir.resolve() == directory:
         return True

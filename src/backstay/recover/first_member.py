@@ -42,8 +42,8 @@ class Vote:
 class Voter:
     """This host's own vote on which host bootstraps the recovered cluster.
 
-    * `voted_at`: the time of its last vote.
-    * `founder`: the host that it voted for, or empty if there is none.
+    * `voted_at`: the time of its last vote or recovery.
+    * `founder`: the host that it voted for, if any.
     * `is_open`: true if it has gone on standby without specifying a host. Any other host can use such an open vote.
     """
 
@@ -54,9 +54,8 @@ class Voter:
 
 
 def counted(voter: Voter, votes: Iterable[Vote], now: int) -> Iterator[Vote]:
-    """Yield the other hosts' votes that count towards letting this host bootstrap the cluster. A vote counts only if it
-    has not expired, is newer than this host's own last vote and does not come from a cluster that has already been
-    recovered.
+    """Yield the other hosts' valid votes, whichever host they were cast for. A vote is valid only if it has not
+    expired, is newer than this host's own last vote and does not come from a cluster that has already been recovered.
     """
     # New votes are dated after the last recovery even if the clocks have been set back. Advance `now` to match, so that
     # these votes are not rejected as being too far in the future.
@@ -83,7 +82,7 @@ def missing_votes(
     voter: Voter, members: Collection[str], votes: Iterable[Vote], gone: Collection[str], now: int
 ) -> tuple[str, ...]:
     """Return the hosts whose consent (vote) this host is still missing, or an empty tuple if it may bootstrap the
-    recovered cluster. At least one of the returned hosts must vote for this host first.
+    recovered cluster. Not all of the returned hosts may need to vote.
 
     `members` lists all members of the old cluster. Normally, a majority of them is sufficient, counting this host.
 

@@ -78,7 +78,7 @@ class RecoveryJournal(Journal):
 
     @property
     def visible_since(self) -> datetime:
-        """A time by which other processes could certainly see this journal. It can be later than the journal's start
+        """A time by which other processes could normally see this journal. It can be later than the journal's start
         time (`began`), because a slow disk may take seconds to write the file.
         """
         first_step = (datetime.fromisoformat(line["at"]) for line in self._lines[1:2] if line["kind"] == "began")
@@ -86,9 +86,7 @@ class RecoveryJournal(Journal):
 
     @property
     def has_stopped_control_plane(self) -> bool:
-        """Whether this plan has stopped the control plane, either because the host is on standby or because the
-        recovery is unfinished.
-        """
+        """Whether this plan may have stopped the control plane, because the host is on standby or the recovery is unfinished."""
         return self.state in UNFINISHED | ON_STANDBY
 
     def ended(self, step: str) -> datetime | None:
@@ -116,8 +114,8 @@ class RecoveryJournal(Journal):
 
     @property
     def final_failure(self) -> str:
-        """The reason this plan cannot be resumed, or "" if it can. A join cannot be resumed once the joining member or
-        the founding member has been removed from the cluster.
+        """The error that permanently ended this plan, or "" if there is none. For example, a join cannot be resumed
+        once the joining member has been removed from the cluster.
         """
         return next((line["why"] for line in self._lines if line.get("is_final")), "")
 
@@ -131,9 +129,7 @@ class RecoveryJournal(Journal):
 
     @property
     def can_roll_back(self) -> bool:
-        """Whether this plan can be rolled back. A join can be rolled back only while the host's old member still
-        belongs to the cluster.
-        """
+        """Whether to suggest rolling back this plan. For a join, the host's old member must still belong to the cluster."""
         if not isinstance(self.plan, join_plan.JoinPlan):
             return True
         return (

@@ -1,7 +1,7 @@
 """Determines the state of the cluster from one host by inspecting the local member and probing the ports of the other
 members.
 
-These functions are read-only and do not raise errors. They do not read backups, so they need neither a private key nor
+The functions are read-only and tolerate failed reads. They do not read backups, so they need neither a private key nor
 access to a repository.
 """
 
@@ -207,7 +207,7 @@ def _read_stopped(
     member: MemberState, serving: Sequence[MemberState], etcd: Installation, clock: Clock
 ) -> tuple[MemberState, Fingerprint | None]:
     """Read the files of a member that is not serving requests. Return the member's state and the fingerprint (revisions
-    and hashes) of its data. The data includes every write that the member may have acknowledged.
+    and hashes) of its data. The data normally includes every write that it may have acknowledged.
     """
     files = files_of_member(etcd)
     member = replace(member, log=read_raft_log(files))

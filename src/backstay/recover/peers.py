@@ -1,8 +1,8 @@
 """Queries the state of cluster members on their client port, or on their peer port if the client port is not reachable
 from this host.
 
-`doctor` and `recover` use this module to check other hosts. The queries are read-only and, except for `client_hash_at`,
-do not raise errors.
+`doctor` and `recover` use this module to check other hosts. The queries are read-only, and only `client_hash_at` raises
+connection errors.
 """
 
 import socket

@@ -1,7 +1,7 @@
 """Runs, resumes and rolls back recovery plans on this host. Each step is recorded in a journal, and `states` defines
 the state transitions.
 
-Only one plan runs at a time: a lock excludes other processes, and a new plan is rejected while an earlier one is
+Only one plan runs at a time: a lock excludes other processes, and a new recovery is rejected while another is
 unfinished.
 
 A host on standby has stopped its control plane by moving the static pod manifests aside. The next plan on that host is
@@ -213,8 +213,8 @@ class Recovery:
         """Add this host's vote to the summary of its member (`survivor`). The hosts vote to agree on which of them
         creates the recovered cluster.
 
-        If this host is neither voting for another host nor creating the cluster, the summary instead tells the other
-        hosts that it will not use the votes that they cast for it.
+        If this host is neither voting for another host nor creating the cluster, the summary may instead tell the other
+        hosts that it will not use the votes they cast for it.
         """
         journal = self._newest()
         if journal is not None and journal.state is State.STANDING_BY:
@@ -251,7 +251,7 @@ class Recovery:
         return journal is not None and journal.state is State.RUNNING and bool(journal.final_failure)
 
     def stands_by(self) -> bool:
-        """Check whether this host is on standby, waiting for its cluster to be recovered on another host."""
+        """Check whether this host is on standby."""
         journal = self._newest()
         return journal is not None and journal.state in ON_STANDBY
 
@@ -278,8 +278,8 @@ class Recovery:
         --resume must work without the repository or a private key. The temporary directory `fetched` is therefore kept
         as the plan's staging directory, and the files in `saved_pki` are stored next to the recovery journal.
 
-        Raises `RecoveryUnfinished`, `RecoveryOvertaken` or the error of a failed step. These errors include the command
-        to run next.
+        Raises `RecoveryUnfinished`, `RecoveryOvertaken` or the error of a failed step. These errors normally include
+        the next step.
         """
         report: RecoverReport = self._begin(plan, Task.BOOTSTRAP, source, fetched, built, saved_pki)
         return report
@@ -308,8 +308,8 @@ class Recovery:
         """Complete the unfinished recovery and return its report. If this host is on standby and is a member of a
         recovered cluster, start its etcd again.
 
-        Raises `RecoveryAbsent`, `RecoveryUnfinished` or the same errors as `begin`. Raises `HostBound` if this host has
-        voted for another host to bootstrap the cluster, unless the operator's `answers` cancel that vote.
+        Raises `RecoveryAbsent`, `RecoveryUnfinished` or the same errors as `begin`. Raises `HostBound` if this host is
+        on standby and has voted for another host to bootstrap the cluster, unless `answers` cancels that vote.
         """
         with self._locked() as directory:
             journal = self._newest()
@@ -436,8 +436,8 @@ class Recovery:
         """Return the recovery that a rollback would undo and the writes that would be lost. Raises `RecoveryAbsent` if
         there is no such recovery.
 
-        On a host that was recovered and later put on standby, a rollback is ambiguous: it could end the standby or undo
-        the recovery. The caller must confirm by passing the recovery's ID as `before`. A missing ID raises
+        On a host that was recovered and later put on standby, a rollback may be ambiguous: it could end the standby or
+        undo the recovery. The caller must then pass the recovery's ID as `before`. A missing ID raises
         `RollbackRefused`, and a wrong ID raises `RecoveryAbsent`.
 
         The rollback is also refused if there is no old data to restore (see `refuse_emptying`), unless other hosts may
@@ -459,7 +459,7 @@ class Recovery:
 
     def finished_recovery(self, before: str = "") -> RecoveryJournal | None:
         """Return the journal of the recovery that a rollback would undo. Return None if that recovery has not finished
-        or did not replace any existing data.
+        or was performed on a new host.
 
         `before` selects the recovery in the same way as in `rollback_loss`.
         """
@@ -539,8 +539,8 @@ class Recovery:
         return report
 
     def _start_again(self, standby: RecoveryJournal, answers: Answers) -> Any:
-        """Take this host out of standby by starting etcd again. If the host had begun a recovery before it went on
-        standby, complete that recovery.
+        """Take this host out of standby and complete its earlier recovery if necessary. Raises `RecoveryAbsent` if
+        there is no such recovery.
         """
         work = self._work(standby)
         self._refuse_bound(standby.plan, answers)

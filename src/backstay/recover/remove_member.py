@@ -111,7 +111,7 @@ def leave(plan: LeavePlan, credentials: Credentials, clock: Clock) -> LeaveRepor
 
 
 def remove(member: str, name: str, endpoints: tuple[str, ...], credentials: Credentials, clock: Clock) -> None:
-    """Remove a member by ID, doing nothing if it has already been removed. Raises `MembershipStuck` if the removal fails."""
+    """Remove a member by ID, unless it has already been removed. Raises `MembershipStuck` if the removal times out."""
     with Client(ConnectionOptions.of(endpoints, credentials), clock=clock) as client:
         membership = Membership(client=client, clock=clock, where=endpoints[0], refusal=errors.MembershipStuck)
         membership.remove(MemberId(int(member, 16)), name)

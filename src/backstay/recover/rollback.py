@@ -53,7 +53,7 @@ SPAN_WITHOUT_NAME = timedelta(days=1)
 
 
 class OldData(StrEnum):
-    """The kind of data that a rollback would restore. Corrupt data is classified as `PRESENT`."""
+    """The kind of data that a rollback would restore. A corrupt database is `PRESENT` too."""
 
     PRESENT = "present"
     EMPTY = "empty"
@@ -83,7 +83,7 @@ class RollbackLoss:
 
     @property
     def needs_name(self) -> bool:
-        """Whether the operator must confirm the rollback with a member name in addition to --yes."""
+        """Whether this loss must be confirmed with a member name in addition to --yes."""
         return self.writes != 0 and self.seconds > SPAN_WITHOUT_NAME.total_seconds()
 
     def __str__(self) -> str:
@@ -195,7 +195,7 @@ def refuse_emptying(losses: Sequence[RollbackLoss], typed: str) -> None:
 
 
 def greatest_loss(losses: Iterable[RollbackLoss]) -> RollbackLoss:
-    """Return the writes that the whole cluster would lose in a rollback, which is the largest loss of any member.
+    """Return the writes that the whole cluster would lose in a rollback, normally the largest loss of any member.
     Adding the losses up would count replicated writes more than once.
     """
     return max(losses, key=lambda loss: (loss.needs_name, loss.writes or 0, loss.writes is None))

@@ -72,9 +72,7 @@ TRANSITIONS: Mapping[tuple[State, Event], State] = {
 UNFINISHED = frozenset({State.RUNNING, State.ROLLING_BACK, State.OLD_DATA_BACK})
 """The states in which the data directory may be only partly swapped, so a new recovery must not start."""
 ON_STANDBY = frozenset({State.STOPPING, State.STANDING_BY, State.LEAVING_STANDBY})
-"""The states in which the control plane is stopped. The next recovery plan becomes responsible for the stopped
-components' manifests.
-"""
+"""The states of a host on standby. The next recovery plan becomes responsible for the stopped components' manifests."""
 IN_ROLLBACK = frozenset({State.ROLLING_BACK, State.OLD_DATA_BACK, State.LEAVING_STANDBY})
 """The states in which a rollback is in progress, so the plan can no longer be resumed."""
 

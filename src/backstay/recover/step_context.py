@@ -68,7 +68,7 @@ class Work[P_co: HostPlan]:
 
     @property
     def pki(self) -> SavedPki:
-        """The cluster's certificates and keys from the backup. They are used if this host has different ones."""
+        """The cluster's certificates and keys from the backup, which may replace different ones on this host."""
         manifests = self.plan.manifests
         files = None if manifests is None else FilesOfStoppedHost(self.host.root, manifests, self.plan.aside)
         return SavedPki(self.host, self.journal.path.parent, self.disk, files)

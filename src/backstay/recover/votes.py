@@ -76,9 +76,9 @@ def refuse_waiting(host: Host, name: str, data_directory: Path, answers: Answers
 
 def line_with_answer(survivor: Survivor, voter: Voter) -> Survivor:
     """Record in this host's member summary that it will not use the votes that other hosts cast for it to create the
-    cluster. The summary includes the time at which the host gave up those votes.
+    cluster, and when it gave up those votes.
 
-    The summary is unchanged if this host is voting for another host or has never voted.
+    The summary is unchanged if this host is voting for another host or has no earlier vote or recovery.
     """
     if voter.voted_at == NEVER or voter.founder:
         return survivor

@@ -9,5 +9,5 @@
 * `diagnosis`: implements `doctor --hosts`
 * `repairs`: implements `doctor --hosts --fix`
 * `recovery/`: implements `recover --hosts`
-* `statefulset/`: implements the same commands for --statefulset, treating each volume as a host
+* `statefulset/`: runs `doctor` and `recover` for --statefulset, treating each volume as a host
 """

@@ -339,8 +339,8 @@ def with_stalls(
     command_for: Callable[[HostDiagnosis, DiagnosedCause], str],
     skipped: Sequence[str] = (),
 ) -> ClusterDiagnosis:
-    """Return a copy of `diagnosis` that explains why the cluster is slow or unstable. Each reason is added to the row
-    of the affected member. The callback `command_for` returns a command that shows more detail.
+    """Return a copy of `diagnosis` that explains why the cluster is slow or unstable. Each reason is normally added to
+    the affected member's row. The callback `command_for` returns a command that shows more detail.
     """
     views = sorted(
         ((one, row.host) for row in diagnosis.hosts for one in row.vitals), key=lambda view: view[0].is_local
@@ -523,8 +523,8 @@ def _before_recovery(rows: Sequence[HostDiagnosis], verdict: verdicts.SettledVer
 def _row_with_cause(rows: Sequence[HostDiagnosis], concerned: Collection[str]) -> HostDiagnosis:
     """Return the diagnosis of the host that has the root cause.
 
-    Several hosts may have a problem in the same layer of the request path from kubectl to the disk. In that case,
-    prefer the hosts listed in `concerned`, and then the host with the least disruptive fix.
+    If several hosts have a problem in the same layer of the request path from kubectl to the disk, prefer unexamined
+    hosts, then the hosts in `concerned`, and then the host with the least disruptive fix.
     """
 
     def order(row: HostDiagnosis) -> tuple[int, ...]:

@@ -1,4 +1,4 @@
-"""Connects to the hosts listed in --hosts, and checks access, versions and clocks before any other work is done."""
+"""Connects to the hosts listed in --hosts, and checks access, versions and clocks."""
 
 import socket
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

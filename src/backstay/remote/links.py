@@ -28,7 +28,7 @@ def with_blocked_links(hosts: Hosts, members: Sequence[MemberState], data_dir: P
 def find_blocked_links(
     hosts: Hosts, origins: Sequence[str], targets: Mapping[str, tuple[str, ...]], data_dir: Path | None
 ) -> dict[str, tuple[BlockedLink, ...]]:
-    """Return, for each host in `origins`, the hosts in `targets` that it cannot reach at any of their URLs.
+    """Return, for each host in `origins`, the hosts in `targets` whose URLs are all blocked from that host.
 
     Pods are not probed, because the connections would come from backstay's Jobs, which are subject to different network
     policies.

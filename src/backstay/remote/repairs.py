@@ -66,7 +66,7 @@ def plan_repairs(hosts: Hosts, names: Sequence[str], request: RepairRequest) -> 
 
 
 def repair_hosts(hosts: Hosts, planned: Sequence[HostRepair], request: RepairRequest) -> list[HostRepair]:
-    """Apply the repairs one host at a time, because a repair restarts etcd. If one has to be rolled back, the remaining
+    """Apply the repairs one host at a time, because a repair may restart etcd. If one has to be rolled back, the later
     hosts are skipped.
     """
     done: list[HostRepair] = []

@@ -49,9 +49,7 @@ _OF_THE_CALLER = frozenset((
     errors.Usage, errors.HostRefused, errors.HostsDiffer, errors.NoEtcdFound, errors.KeyUnavailable, errors.MembersRunning,
     errors.RollbackRefused, errors.SourceUnclear,
 ))  # fmt: skip
-"""The errors that the user fixes by changing the command that they ran locally, rather than by doing something on the
-remote host.
-"""
+"""The errors that the user normally fixes by changing the local command, rather than by doing something on the remote host."""
 _LOGIN_SECONDS = 300.0
 _EXIT_SECONDS = 5.0
 _KEPT_BYTES = 2000

@@ -19,8 +19,8 @@ class Encryption(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Description:
-    """The contents of a repository descriptor. `root` lists the hex-encoded public keys that may sign the descriptor
-    and the trust documents.
+    """The contents of a repository descriptor. `root` lists the hex-encoded public keys that may sign it and the first
+    trust document.
     """
 
     repository: str

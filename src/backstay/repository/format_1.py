@@ -122,8 +122,8 @@ _RECOVERED = "the cluster was recovered as member "
 
 
 def _break_hold_id(digits: str) -> str:
-    """Build the ID of a retention hold that is set because of data loss. The ID consists of the first eight characters
-    of `digits` and an eight-digit checksum, by which such holds can be recognised.
+    """Return the ID that format 1 gave to a retention hold set because of data loss. The ID consists of the first eight
+    characters of `digits` and an eight-digit checksum, which identifies such holds.
     """
     head = digits[:8]
     return head + hashlib.sha256(f"break{head}".encode()).hexdigest()[:8]

@@ -149,8 +149,8 @@ class Repository:
 
     @property
     def format(self) -> int:
-        """The repository's format version, as recorded in its newest list of trusted keys. New metadata is always
-        written in the latest format, regardless of this value.
+        """The repository's format version, as recorded in its newest list of trusted keys. Most new metadata is written
+        in the latest format, regardless of this value.
         """
         return self.trust.format
 
@@ -167,8 +167,7 @@ class Repository:
         self._identities += tuple(identities)
 
     def key_of(self, epoch: EpochId, where: str) -> EpochKey | None:
-        """Return the encryption key for a key epoch (a period of at most a day), or None if the repository is not
-        encrypted.
+        """Return the encryption key for a key epoch (usually a day), or None if the repository is not encrypted.
 
         Raises `KeyUnavailable` if the key cannot be decrypted. `where` is the name of the object being read, for the
         error message.

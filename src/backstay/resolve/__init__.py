@@ -1,7 +1,7 @@
 """Resolve user-supplied names to clusters, repositories, destinations, sources and servers, and open them.
 
-The CLI, the library and the pytest plugin all use this package, so the same checks apply everywhere. It does not use
-the terminal: messages go to a `Reporter`, and callers pass callbacks for prompts.
+The CLI and the library both use this package, so the same checks apply to both. It does not use the terminal: messages
+go to a `Reporter`, and callers pass callbacks for prompts.
 
     clusters          the connection to a running etcd, based on the options and this host
     decryption_keys   the keys for values that are encrypted at rest

@@ -2,8 +2,8 @@
 
     with local_snapshot("s3://bucket/etcd/on-demand-1796094900.zip?endpoint=https://minio", access, progress) as path:
 
-Snapshot URLs look the same as repository URLs, so the storage must be queried: a URL refers to a snapshot if an object
-with that name exists and there is no repository under it. Credentials and parameters are the same as for a repository.
+Snapshot URLs look the same as repository URLs, so the storage must be queried: a URL refers to a snapshot if it names a
+non-empty object and there is no repository under it. Credentials and parameters are the same as for a repository.
 """
 
 import posixpath

@@ -1,8 +1,8 @@
 """Prevent `copy --switch` from losing a change that another command makes at the same time, such as a retention hold or
 a key rotation.
 
-Commands that modify a repository take a shared lock on this host's state directory for that repository. `copy --switch`
-takes an exclusive lock while it copies the last changes and edits backstay.toml. Scheduled runs use a separate lock.
+Most commands that modify a repository take a shared lock on this host's state directory for it. `copy --switch` takes
+an exclusive lock while it copies the last changes and edits backstay.toml. Scheduled runs use a separate lock.
 
 These locks do not affect other hosts. However, `copy --switch` leaves a file with the new location in the old
 repository, and commands on other hosts check for that file after making a change.

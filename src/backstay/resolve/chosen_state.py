@@ -1,6 +1,6 @@
 """Select the restore point that a command, the library or the console reads from a repository.
 
-Without `--at`, this is the newest restore point: the latest backup plus the archived changes after it. If the user did
+The default is normally the newest restore point: the latest backup plus the archived changes after it. If the user did
 not specify a repository, `copy_choice` selects one first. Commands that look for the data from just before a deletion
 find the restore point themselves and specify it explicitly.
 """
@@ -52,7 +52,7 @@ class ChosenState:
 
     @property
     def omissions(self) -> tuple[Omission, ...]:
-        """All reasons why a newer restore point may exist. If there are any, the command exits with status 3."""
+        """All reasons why a newer restore point may exist. They normally make the command exit with status 3."""
         return self.unread + self.elsewhere
 
     @property

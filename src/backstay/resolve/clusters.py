@@ -1,6 +1,6 @@
 """Determine how to connect to etcd, completing the user's options with settings discovered on this host.
 
-All code that connects to a running etcd uses this module:
+Most commands that connect to etcd use this module:
 
     reached = reach(connection, root=...)                          selects the client options
     reached = reach_and_report(connection, reporter, root=...)     also reports the reasons
@@ -66,7 +66,7 @@ class Reached:
         """Report how the connection options were chosen.
 
         The reasons are shown as notes if the user may have meant another etcd, and are otherwise only logged as
-        details. The warning about an unverified server certificate is always shown.
+        details. The warning about an unverified server certificate is always a note.
         """
         for reason in self.reasons:
             if self.is_doubtful or reason == _UNVERIFIED:

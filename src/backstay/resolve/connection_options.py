@@ -21,7 +21,7 @@ PREFIXES = ("BACKSTAY_", "ETCDCTL_")
 
 @dataclass(frozen=True, slots=True)
 class ConnectionSettings:
-    """The connection options that the user specified. `origins` records the flag or environment variable that set each value."""
+    """The connection options that the user specified. `origins` records where each value came from, such as a flag."""
 
     endpoints: tuple[str, ...] | None = None
     cacert: str | None = None
@@ -54,7 +54,7 @@ class ConnectionSettings:
         return self.user is not None and self.password is None
 
     def origin(self, name: str) -> str:
-        """Return the flag or environment variable that set `name`, or an empty string."""
+        """Return where `name` was set, such as a flag, or an empty string."""
         return self.origins.get(name, "")
 
 

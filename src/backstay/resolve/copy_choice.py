@@ -94,7 +94,7 @@ class SavedCopy:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CopyChoice:
-    """The queried repositories, best first. `default` is the name of the first repository in backstay.toml."""
+    """The queried repositories, best first. `default` is the name of the cluster's default repository."""
 
     copies: tuple[SavedCopy, ...]
     default: str
@@ -110,7 +110,7 @@ class CopyChoice:
         """The repositories that may contain data that is missing from the selected one.
 
         Repositories with a higher revision than the selected one are excluded. If such a repository was not selected,
-        its latest data must belong to an abandoned revision history.
+        its latest data is usually from an abandoned revision history.
         """
         highest = self.best.revision or 0
         having = (copy for copy in self.copies[1:] if copy.oldest is not None)
@@ -123,9 +123,9 @@ class CopyChoice:
 
     @property
     def is_doubtful(self) -> bool:
-        """Whether there may be a newer restore point than the selected one. This is true in any of these cases:
+        """Whether there may be a newer restore point than the selected one. This is true in these cases:
 
-        * A newer restore point exists but cannot be decrypted.
+        * Another repository has newer data that cannot be decrypted.
         * A newer backup exists in a plain-file destination.
         * The default repository could not be read, and another repository was selected.
         """

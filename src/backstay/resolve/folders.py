@@ -32,8 +32,8 @@ def is_folder(source: str | Path) -> bool:
 
 
 def needs_choice(source: str | Path) -> bool:
-    """Check whether `source` is a directory in which one of several snapshots must be selected, or has the form
-    `DIR@TIME`. If a directory contains only one snapshot, that snapshot is opened directly.
+    """Check whether `source` is a directory in which a snapshot must be selected, or has the form `DIR@TIME`. No
+    selection is needed if the directory's only snapshot is at its top level.
     """
     if _folder_and_time(str(source)) is not None:
         return True

@@ -51,8 +51,8 @@ def explain_location(problem: errors.BackstayError, location: str, *, may_be_new
     """Add hints to the error for a location that does not contain a repository.
 
     The location may be an unmounted mount point, where a new repository would fill the system disk. Creating one is
-    therefore suggested only if `may_be_new` is set. Callers set it if the command writes to a location that is not
-    listed in backstay.toml.
+    therefore suggested only if `may_be_new` is set. Callers set it if the command may write to a repository that was
+    not specified by name.
     """
     if not isinstance(problem, errors.RepositoryMissing | errors.StorageAbsent):
         return

@@ -77,7 +77,7 @@ def _log_directory(source: Path, named: Path | None, environment: Mapping[str, s
 
 
 def given_identities(files: Sequence[str], environment: Mapping[str, str]) -> list[tuple[str, str]]:
-    """Return the name and text of each specified identity. `BACKSTAY_IDENTITY` is used if no file was specified."""
+    """Return the name and text of each specified identity. `BACKSTAY_IDENTITY` is used if `files` is empty."""
     found = [(str(name), _text_of(name)) for name in files if name != _SERVICES]
     variable = environment.get(_VARIABLE, "")
     if variable and variable != _SERVICES and not files:

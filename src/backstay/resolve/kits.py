@@ -1,7 +1,6 @@
 """Read the recovery kits passed with `--root-key` and find the kit that belongs to a repository.
 
-All repositories in an installation share one kit. Up to version 0.9.0, each repository had its own kit in
-recovery-NAME.txt.
+An installation's repositories normally share one kit. Up to version 0.9.0, each had its own kit in recovery-NAME.txt.
 """
 
 from collections.abc import Iterable, Iterator, Sequence

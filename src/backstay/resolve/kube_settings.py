@@ -76,10 +76,10 @@ class KubeSettings:
 
         `--cluster` and `--at` apply to the source that contains several backups, that is, a repository or a directory
         of snapshots. If both sources do, `--cluster` applies to both and `--at` to the first. If neither does, the
-        options are rejected, except for a revision number in `--at`. `at_first` and `at_second` take precedence over
+        options are rejected, except for a revision or time in `--at`. `at_first` and `at_second` take precedence over
         `--at`.
 
-        In a repository, the default is the latest backup for `first`, and the newest restore point (including archived
+        In a repository, the default is the latest backup for `first`, and the newest restore point (with archived
         changes) for `second`.
         """
         access = self.sources.access

@@ -1,7 +1,7 @@
 """Advise the user when a configured location that used to contain a repository is empty.
 
 The first suggestion is to check whether a network share is unmounted. Running `init` by mistake is harmless, because it
-refuses to run if the configured mount point is not mounted or the location is not empty.
+refuses to run if the configured mount point is not mounted or repository files exist.
 
 `copy` refuses to recreate the repository from another of the cluster's repositories, because both would then have the
 same ID. Other hosts would mistake them for a single repository that keeps being rolled back.

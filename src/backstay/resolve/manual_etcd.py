@@ -83,12 +83,12 @@ def host_for(
     manually started single-member etcd.
 
     The target is identified by `data_dir`, by `endpoints` or by the endpoints in backstay.toml, in that order. Without
-    any of these, the host must have only one manually started etcd. If both a manually started etcd and an installed
-    one match, `only_examines` selects the installed one.
+    any of these, every manually started etcd may be a candidate. If both a manually started etcd and an installed one
+    match, `only_examines` selects one without raising an error.
 
     Set `saves` to save etcd's command line before the operator is asked to stop etcd.
 
-    Raises `InstallationUnclear` if several instances match, or if the last backup was taken from a different etcd.
+    May raise `InstallationUnclear` if several instances match, or if the last backup was taken from another etcd.
     """
     host = LocalHost(access.root)
     state = machine.state_directory(access.environment)
@@ -160,7 +160,7 @@ def _last_backed_up(
     found: _Found, file: str, urls: Sequence[str], *, is_named: bool, only_examines: bool
 ) -> LastBackedUp | None:
     """Return the manually started etcd that was last backed up with the configuration `file`, or None if there is none
-    or the command should not target it. Raises `InstallationUnclear` if the target is ambiguous.
+    or the command should not target it. May raise `InstallationUnclear` for an ambiguous target.
     """
     installed_urls = [url for etcd in found.discovery.found for url in etcd.client_urls]
     last = last_backed_up(found.state, file, urls or installed_urls)
@@ -409,7 +409,7 @@ def _with_last_first(
     fitting: Sequence[ManualEtcd], last: LastBackedUp, installed: set[Path | None]
 ) -> list[ManualEtcd]:
     """Sort the manually started etcd instances so that outdated ones come last. An instance is up to date if it is
-    running, was the last one to be backed up, or has been seen since that backup.
+    running, was the last one to be backed up, or has been seen after `last.since`.
 
     Raises `InstallationUnclear` if the only candidates are outdated instances or locally installed ones, because the
     last backup was then taken from a different etcd.

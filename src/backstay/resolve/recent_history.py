@@ -78,8 +78,8 @@ class RecentHistory(Closing):
         self.why_missing = COMPACTED
 
     def after(self, backup: Objects, until: int | None = None) -> Iterator[HistoryPart]:
-        """Yield the parts of etcd's revision history that are available between `backup` and revision `until`. The
-        parts do not overlap, and the newest comes first.
+        """Yield the available parts of etcd's revision history between `backup` and revision `until`, newest first. The
+        parts overlap only at their boundaries.
         """
         for part in self._parts():
             if not is_same_etcd(backup, part.objects) or part.objects.revision < backup.revision:

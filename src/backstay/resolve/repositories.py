@@ -168,7 +168,7 @@ class Access:
         """Return the environment variables for accessing a storage location.
 
         The current environment is supplemented with the saved variables of the clusters that use this location, or the
-        same bucket or server. Their maintenance credentials are included only if the user gave a private key or a
+        same bucket or server. Their maintenance credentials are included only if the user gave an identity or a
         passphrase.
 
         If no cluster uses the location, saved variables are normally not added. During a recovery, all of them are
@@ -372,8 +372,8 @@ def opened_repository(
     """Open the repository at `location`. It is decrypted with the private keys that the user specified, or else with
     this host's own keys and the configured ones.
 
-    Raises `RepositoryRolledBack` if this host has seen a newer state of the repository, or a different repository at
-    this location.
+    Raises `RepositoryRolledBack` if this host has seen a newer state of the repository, or has recorded a different
+    root key for it.
 
     * `read_only` is for read-only commands and dry runs. With `may_pin`, they can still protect a backup from pruning
       while they read it.
@@ -591,7 +591,7 @@ def _require_known_to_kit(access: Access, repository: Repository) -> None:
 
 
 def full_location(location: str, access: Access) -> str:
-    """Return `location` in a form that works on any machine: an absolute path, or a bucket URL that includes its endpoint."""
+    """Return `location` for use on any machine: an absolute path, or a URL with any S3 endpoint from the environment added."""
     where = parse_location(location)
     if where.scheme == "file":
         return os.path.abspath(where.path)

@@ -61,7 +61,7 @@ def open_backup(
 ) -> OpenedServer:
     """Serve a snapshot file or data directory read-only at `at_revision`, or at the latest revision if it is None.
 
-    `keys` contains the keys for an encrypted database. An uncompressed file is not copied until a client requests a
+    `keys` contains the keys for an encrypted database. A plain database file is not copied until a client requests a
     snapshot.
 
     Raises `ListeningFailed`, `ServerCertificateUnusable`, or an error from `open_store` or `view_state`.

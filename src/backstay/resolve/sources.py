@@ -1,7 +1,7 @@
 """Open a SOURCE: a local or remote snapshot file, a directory of snapshots, a data directory, `live` or a backup in a
 repository.
 
-This module is used by the library and by every command that reads keys or objects:
+This module is used by the library and by most commands that read keys or objects:
 
     sources = Sources(connection, access, at="latest")
     with sources.open(source, reporter) as opened:                  a `backstay.sources.Source`
@@ -69,11 +69,11 @@ class Sources:
     adopt_log: bool = False
     source_wal_dir: Path | None = None
     in_part: bool = False
-    """Whether to skip unreadable data instead of raising an error. This applies to keys that the etcd user is not
-    permitted to read, and to corrupt entries in a repository's list of backups.
+    """Whether to skip unreadable data instead of raising an error. This applies to keys that the etcd user may not read
+    and, if a backup is selected by its full ID, to other corrupt manifests.
     """
     complete: Callable[[ConnectionSettings], ConnectionSettings] = password_required
-    """A callback that prompts for a missing password if a terminal is available."""
+    """A callback that handles a missing password, for example by prompting."""
     may_pin: bool = False
     """Whether to protect a backup from pruning while it is being read, which writes a small file to the repository."""
     live_snapshot: Path | None = None

@@ -1,8 +1,8 @@
 """Start external commands with a minimal environment, and backstay modules without importing from the current
 directory. Signals are sent in a way that is safe against PID reuse.
 
-Every child process uses `environment_for`, except for the user's own tools, such as ssh, which may need any environment
-variable. SECURITY.md lists those tools.
+Most child processes use `environment_for`. The user's own tools, such as ssh, do not, because they may need any
+environment variable. SECURITY.md lists them.
 """
 
 import os

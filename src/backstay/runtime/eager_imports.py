@@ -22,9 +22,7 @@ _LOADED_WHEN_CONFIGURED = (
     "backstay.library",
     "backstay.server",
 )
-"""Modules with large or optional dependencies, which are not preloaded. A process that needs one imports it when it
-loads its configuration.
-"""
+"""Modules with large or optional dependencies, which are not preloaded. A process that needs one imports it on first use."""
 
 
 def resolve_lazy_imports(package: str = "backstay") -> None:

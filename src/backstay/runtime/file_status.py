@@ -1,8 +1,8 @@
-"""Check whether paths exist, determine their file type and match glob patterns without hiding errors.
+"""Check whether paths exist, determine their file type and match glob patterns without hiding I/O errors.
 
-These functions raise `OSError` if the result cannot be determined, whereas the corresponding `Path` methods return
-False on any error. With those methods, a database would appear to have been deleted after a permission error, a disk
-failure or a dead mount, and backstay would act on that. Use `os.path` where a false negative is harmless.
+The checks raise `OSError` if the result cannot be determined, whereas the corresponding `Path` methods return False on
+any error. With those methods, a database would appear to have been deleted after a permission error, a disk failure or
+a dead mount, and backstay would act on that. Use `os.path` where a false negative is harmless.
 """
 
 import errno
@@ -54,8 +54,8 @@ def _matches(directory: Path, pattern: str) -> Iterator[Path]:
 
 
 def _try_to_list(directory: Path) -> None:
-    """List a directory to raise any error that `Path.glob` would suppress. A directory in /proc disappears when its
-    process exits, which is not an error.
+    """List a directory to raise the I/O errors that `Path.glob` would suppress. Permission errors and missing
+    directories, such as those in /proc, are ignored.
     """
     with suppress(PermissionError, FileNotFoundError, NotADirectoryError, ProcessLookupError):
         os.listdir(directory)

@@ -33,7 +33,7 @@ _LARGEST_BYTES = 1 << 20
 
 class ConfigurationFile(NamedTuple):
     """A KubeletConfiguration file in YAML or JSON. For a setting whose value is a mapping, a drop-in file is merged
-    with the value from earlier files, whereas any other file replaces that value.
+    with the value from earlier files, whereas other files normally replace it.
     """
 
     content: bytes
@@ -61,9 +61,7 @@ class KubeletSettings(NamedTuple):
 
 
 def read_kubelet_settings(root: Path, command_line: Mapping[str, str] | None = None) -> KubeletSettings:
-    """Read the kubelet settings of the host at `root`. If the `command_line` flags are not given, only the standard
-    files are read.
-    """
+    """Read the kubelet settings of the host at `root`. The `command_line` flags override the flags in the standard files."""
     flags = {**_flags_in_files(root), **(command_line or {})}
     configurations = [glob.escape(flags["config"])] if "config" in flags else _CONFIGURATIONS
     drop_ins = [f"{glob.escape(flags['config-dir'])}/**/*.conf"] if "config-dir" in flags else _DROP_INS

@@ -3,8 +3,8 @@
 `BACKSTAY_SANDBOX=DIRECTORY` replaces these defaults so that tests, the demo and the labs never touch a real
 installation. In a sandbox, every user uses root's paths under that directory, and there is no default endpoint.
 
-`BACKSTAY_HOST_ROOT` only changes where backstay looks for the host's etcd installation. A container that mounts its
-host at /host therefore keeps its own configuration and state.
+`BACKSTAY_HOST_ROOT` changes where backstay looks for the host's files, but not these defaults. A container that mounts
+its host at /host keeps its own configuration and state.
 """
 
 import os
@@ -38,7 +38,7 @@ def system_configuration() -> Path:
 
 
 def personal_configuration(environment: Mapping[str, str]) -> Path | None:
-    """Return the path of the current user's backstay.toml, or None in a sandbox or if there is no home directory."""
+    """Return the path of the current user's backstay.toml, or None in a sandbox or if the path is unknown."""
     if sandbox():
         return None
     for base in (Path(environment.get("XDG_CONFIG_HOME", "")), Path(environment.get("HOME", ""), ".config")):
@@ -61,7 +61,7 @@ def state_directory(environment: Mapping[str, str]) -> Path:
 
 
 def cache_directory(environment: Mapping[str, str]) -> Path | None:
-    """Return the cache directory for remote repositories, or None if there is no home directory."""
+    """Return the cache directory for remote repositories, or None if it cannot be determined."""
     base = environment.get("XDG_CACHE_HOME")
     if not base and not environment.get("HOME"):
         return None

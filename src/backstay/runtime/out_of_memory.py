@@ -35,7 +35,7 @@ def memory_error() -> BackstayError:
 
 
 def memory_limit() -> int | None:
-    """Return the lowest memory limit of this process or its container, or None if there is no limit."""
+    """Return the lowest memory limit of this process or its container, or None if none is known."""
     limits = [resource.getrlimit(limit)[0] for limit in (resource.RLIMIT_DATA, resource.RLIMIT_AS)]
     found = [limit for limit in limits if limit != resource.RLIM_INFINITY]
     try:

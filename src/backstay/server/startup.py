@@ -110,11 +110,11 @@ class OpenedServer:
         await self._server.start()
 
     async def wait(self) -> None:
-        """Wait until the server has stopped. Raises `JournalStopped` or `StoreDefect` if it has failed."""
+        """Wait until the server has stopped. If it has failed, raise the error that caused the failure."""
         await self._server.wait()
 
     async def stop(self, grace_seconds: float) -> None:
-        """Reject new calls, close all streams and wait up to `grace_seconds` for in-flight calls."""
+        """Reject new calls, close streams and wait up to `grace_seconds` for in-flight calls."""
         await self._server.stop(grace_seconds)
 
     def reload_certificates(self) -> None:

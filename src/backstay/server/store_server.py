@@ -89,7 +89,7 @@ class StoreServer:
         _log.info("serving over the %s transport", name, extra=fields(reason=reason) if reason else None)
 
     async def wait(self) -> None:
-        """Wait until the server has stopped. Raises `JournalStopped` or `StoreDefect` if it has failed."""
+        """Wait until the server has stopped. If it has failed, raise the error that caused the failure."""
         await self.frontend.wait()
 
     async def stop(self, grace_seconds: float) -> None:

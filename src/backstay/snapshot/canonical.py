@@ -5,9 +5,9 @@ The same input produces the same bytes on every machine, so a backup can record 
 must produce. The meta pages (0 and 1) are built last, so `pages_sha256` covers page 2 onwards first, followed by pages
 0 and 1.
 
-    file = SnapshotFile(durable, page_size)   # for a restore, a salvage or a snapshot of a stopped member
+    file = SnapshotFile(durable, page_size)   # for a restore, a salvage or an offline snapshot
     built = build_canonical(entries, records, page_size=page_size, sink=file.add)
-    sha256 = file.finish(built)
+    sha256 = file.finish(built, path)
 """
 
 import hashlib
@@ -44,7 +44,7 @@ _READ_BYTES = 16 << 20
 
 @dataclass(frozen=True, slots=True)
 class CanonicalFile:
-    """Metadata about a built database file. `hash` is the HASH printed by `etcdutl snapshot status`, and `meta_pages`
+    """Metadata about a built database. `hash` is normally the HASH from `etcdutl snapshot status`, and `meta_pages`
     must be written at offset 0.
     """
 
@@ -77,8 +77,8 @@ def build_in_any_order(
     """Build a database like `build_canonical`, but accept the buckets in any order. This is for callers in which the
     content of one bucket depends on another.
 
-    The result is a valid database that `SnapshotFile` can write. However, its layout is not canonical, and its `hash`
-    differs from the one that etcd would compute.
+    The result is a valid database that `SnapshotFile` can write. However, if the buckets are unsorted, its layout is
+    not canonical and its `hash` differs from etcd's.
     """
     return _built(buckets, page_size, sink, "", in_any_order=True)
 

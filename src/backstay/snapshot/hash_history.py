@@ -116,8 +116,8 @@ class HashHistoryFile:
         """Apply `change` to both the in-memory history and the file, which another command may have updated in the
         meantime.
 
-        Write errors are only logged, so that a full disk does not prevent a backup. At worst, the next backup compares
-        the members earlier than necessary.
+        Write errors are only logged, so that a full disk does not prevent a backup. The next backup then uses the
+        outdated history.
         """
         self.history = change(self.history)
         if self._file is None:

@@ -35,8 +35,8 @@ def inspect(
 ) -> Inspection:
     """Inspect an open snapshot or data directory.
 
-    * Pass a hashing rule as `with_hash_kv` to compute HashKV at the latest revision. HashKV is not computed for a
-      corrupt database.
+    * Pass a hashing rule as `with_hash_kv` to compute HashKV at the latest revision. HashKV is skipped if pages or
+      records are corrupt.
     * Set `with_hash` to False to avoid reading large values in full. etcd's HASH may then be reported as 0.
     * Set `classifies` to also compute the per-record flags and hashes for a backup, if this is possible while computing
       HashKV.

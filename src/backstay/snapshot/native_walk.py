@@ -1,7 +1,7 @@
 """A faster version of `walk` that uses the Rust extension and handles only well-formed databases.
 
 The extension does not diagnose corruption. If it encounters anything unexpected, the functions in this module return
-None and the caller falls back to `walk`.
+None and the caller falls back to Python.
 """
 
 from collections.abc import Callable

@@ -7,9 +7,9 @@
                 compaction markers, leases, members and alarms are consistent
     rebuilt     a new database built from the contents has the same hashes (etcd's HASH and HashKV)
 
-The next level, `drilled`, requires a running server and is implemented elsewhere. All checks up to the requested level
-run even if earlier ones fail, so that the report is complete. The level reached is the one below the lowest level with
-a failed check.
+The next level, `drilled`, requires a running server and is implemented elsewhere. The requested checks, except the
+rebuild, run even if earlier ones fail, so that the report is complete. The level reached is the one below the lowest
+level with a failed check.
 """
 
 from collections.abc import Iterable, Iterator

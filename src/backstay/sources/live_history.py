@@ -2,7 +2,7 @@
 changes.
 
     compact revision            now
-    |---- one range request ----|---- events of a watch from the next revision on ----| stop
+    |------ range requests -----|---- events of a watch from the next revision on ----| stop
 
 A watch stays idle when there are no more changes, so this module sends progress requests to detect the end of the
 history. etcd should respond only after the watch has delivered all events, but releases before 3.4.31 and 3.5.13

@@ -5,8 +5,8 @@ Every etcd release encodes the key as the first field of a record's value, so a 
     8 bytes main, '_', 8 bytes sub, 't' on tombstones   |   0a  length of K (varint)  K  ...
 
 Searching for the right-hand part finds every record of K, but also produces false matches in other values and on free
-pages. Each match is therefore confirmed by looking up its revision in the B+ tree, newest first. The search takes 0.1 s
-on a 1 GiB database, whereas traversing the tree takes several times as long.
+pages. Each match is therefore confirmed by looking up its revision in the B+ tree. The search takes 0.1 s on a 1 GiB
+database, whereas traversing the tree takes several times as long.
 """
 
 from collections.abc import Iterable, Iterator

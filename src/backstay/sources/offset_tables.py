@@ -115,8 +115,8 @@ class NativeLocations:
         return heapq.merge(found, sorted(self._elsewhere.items())) if self._elsewhere else found
 
     def entries(self) -> Iterator[tuple[bytes, int, int, int, int, int] | tuple[bytes, RecordLocation]]:
-        """Iterate over the keys in order, yielding each key's metadata as a tuple with the fields of `Entry`. If a
-        record has an unusual encoding, yield only the key and the record's location.
+        """Iterate over the keys in order, yielding each key's metadata as a tuple with the fields of `Entry`. For a WAL
+        record or an unusual encoding, yield only the key and the record's location.
         """
         found = _in_pieces(self._records.entries, self._buffer)
         return heapq.merge(found, sorted(self._elsewhere.items()), key=itemgetter(0)) if self._elsewhere else found

@@ -31,8 +31,8 @@ def open_direct(
 ) -> Source:
     """Open the source named by `text`: a file, a data directory or `live`, for which `connect` creates the client.
 
-    Compressed or encrypted files are opened using `unpacking`. If a directory contains a single snapshot, that snapshot
-    is opened. If `in_part` is true, keys that the etcd user is not permitted to read are omitted. Errors from
+    Compressed or encrypted files are opened using `unpacking`. An ordinary directory that contains a single snapshot
+    also works. If `in_part` is true, keys that the etcd user is not permitted to read are omitted. Errors from
     `open_store` and `connect` are propagated.
     """
     if text == LIVE:

@@ -5,8 +5,8 @@ r"""Selects etcd keys by prefix or by a glob pattern over path segments.
     /registry/**/web                  `**` matches anything, including slashes
     /registry/a\*b                    an escaped asterisk matches a literal asterisk
 
-A pattern must match the whole key. Sources read only the keys that start with `prefix`, so a longer literal part before
-the first asterisk reduces the amount of data read.
+A pattern must match the whole key. Only keys that start with `prefix` can match, so a longer literal part before the
+first asterisk may reduce the amount of data read.
 """
 
 import re

@@ -46,8 +46,8 @@ class Counts(NamedTuple):
 class Source(Protocol):
     """A readable source of etcd keys, to be used as a context manager.
 
-    All revision arguments accept `NEWEST`. Methods raise `RevisionCompacted` or `RevisionFuture` if the requested
-    revision is not available. If a file is corrupt, `FormatError` is raised when the corrupt part is read.
+    Arguments named `revision` accept `NEWEST`. Methods raise `RevisionCompacted` or `RevisionFuture` if that revision
+    is not available. If a file is corrupt, `FormatError` is raised when the corrupt part is read.
     """
 
     def describe(self) -> str:
@@ -71,7 +71,7 @@ class Source(Protocol):
 
     @property
     def salvaged_at(self) -> Revision | None:
-        """The revision at which `snapshot salvage` wrote the database, or None if the database was not salvaged. Keys
+        """The revision at which `snapshot salvage` wrote the database, or None if it is not known to be salvaged. Keys
         written up to this revision may be missing.
         """
         ...
@@ -124,9 +124,9 @@ class Source(Protocol):
         ...
 
     def require_unchanged(self) -> None:
-        """Raise `SourceChanged` if the source is a file that has been modified since it was opened.
+        """Raise `SourceChanged` if the source file was modified while open, unless etcd has locked it.
 
-        Call this method before publishing any result derived from the source.
+        Call this before publishing any result derived from the source.
         """
         ...
 

@@ -1,7 +1,7 @@
 """Reads keys from etcd data on disk: a snapshot file, a standalone `db` file or a data directory with its WAL.
 
-Sources are created by `open.py`. Values are decoded only when they are returned; other operations work on file offsets
-(see `record_offsets`).
+Values are normally decoded only when they are returned; most other operations work on file offsets (see
+`record_offsets`).
 """
 
 import itertools
@@ -151,7 +151,7 @@ class StoredSource(Closing):
 
     def superseded_sizes(self, revision: Revision = NEWEST) -> Iterator[tuple[bytes, int]]:
         """Yield the key and size of every record that has been superseded or deleted as of `revision`, including
-        tombstones. Values in the database file are not decoded.
+        tombstones. Values are normally not decoded.
         """
         at, alive = self._checked(revision), self._alive(_ALL, revision)
         living = array("Q", sorted(position >> 32 for _, position in alive.in_order() if isinstance(position, int)))

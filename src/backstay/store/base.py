@@ -1,5 +1,4 @@
-"""Provides read access to the base: the immutable bbolt file that holds the MVCC store's older records, looked up by
-revision.
+"""Provides read access to the base: the bbolt file that holds the MVCC store's older records, looked up by revision.
 
 Newer records are held in memory (see `state`). Pages referenced by the base are never modified. Lookups read the
 memory-mapped file and raise `FormatError` if it is corrupt.
@@ -128,7 +127,7 @@ class Base:
             yield RecordPage(leaf.page.buffer, list(leaf.spans()))
 
     def heads(self) -> Iterator[RecordHead]:
-        """Yield the revision, key and lease of every record in revision order. Raises `FormatError` if the file is corrupt."""
+        """Yield the revision, key and lease of the records in revision order. Raises `FormatError` if the file is corrupt."""
         for page in self.heads_by_page(with_leases=True):
             for packed, key, lease in page:
                 yield RecordHead(unpack(packed), key, lease)

@@ -14,8 +14,8 @@ NEXT_STEP_IF_FOREIGN = (
 )
 
 _MANY_WRITES = 16
-"""The minimum number of WAL writes that must be missing from the database before the two are treated as unrelated. A
-few missing writes could be requests that etcd rejected, because leases or users were different at the time.
+"""The number of unexplained WAL writes at which a database with no matching writes is treated as unrelated. A few
+missing writes could be requests that etcd rejected, because leases or users were different at the time.
 """
 
 

@@ -1,4 +1,4 @@
-"""Computes the HashKV of the running server on a background thread, on client request and after every compaction.
+"""Computes the HashKV of the running server on a background thread, on client request and after most compactions.
 
 The native extension reads the database file without holding the GIL. In-memory records require the GIL, so they are
 read in small batches, with pauses that let the server handle clients. `formats/hashkv.py` is the Python implementation,

@@ -10,7 +10,7 @@ because tombstones are flagged in the list (t):
     compacted at 6                        history 7
 
 Most keys in a large database have only one record. Their history is stored as an integer instead of a list, so the
-index needs only about 300 bytes per key. Compaction skips these keys because it never removes a key's only put.
+index needs only about 300 bytes per key. Compaction skips keys with just one put because it never removes it.
 """
 
 from bisect import bisect_left
@@ -218,7 +218,7 @@ class KeyIndex:
         """Return the packed revision and key of every record in a key range from revision `first` to `last`, in
         revision order.
 
-        Return None if this would require reading more than `most` keys or records.
+        Return None if this would exceed a rough limit of `most` keys or records.
         """
         if self._keys.count(*within) > most:
             return None

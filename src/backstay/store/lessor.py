@@ -25,7 +25,7 @@ class Lessor:
         self._alarms: list[tuple[float, LeaseId]] = []
         """A min-heap of the times at which leases need to be checked for expiry.
 
-        Renewing a lease does not update the heap. When the old time is reached, `due` reads the new deadline and
+        A renewal normally leaves the heap as is. When the old time is reached, `due` reads the new deadline and
         reinserts the lease.
         """
         now = clock.monotonic()

@@ -75,8 +75,8 @@ class Overlap:
     missing: int = 0
     """The number of puts below the compact revision that etcd probably accepted, but that are missing from the database."""
     confirmed: int = 0
-    """The number of revisions that were found in both the database and the WAL. Revisions that contain only deletions
-    are not counted.
+    """The approximate number of revisions found in both the database and the WAL. Revisions with only deletions are not
+    counted.
     """
     confirmed_after: int = 0
     """The start of the verified range: every database revision above this one has been matched to the WAL."""
@@ -84,7 +84,7 @@ class Overlap:
     """A lower bound on the database's revision just before the oldest WAL entry that was compared."""
     contents: dict[int, int] = field(default_factory=dict)
     """A sample of the WAL writes that match the database, keyed by the hash of the key and value. Each entry is the
-    size of the value, or 0 if the same key and value were written more than once.
+    value's size (at least 1), or 0 if the same key and value were written again.
     """
     alarms: dict[Alarm, bool] = field(default_factory=dict)
     leases: dict[int, bool] = field(default_factory=dict)
@@ -93,7 +93,7 @@ class Overlap:
     def is_distinctive(self, later: Iterable[bytes]) -> bool:
         """Check whether the matched writes contain enough unique data to rule out a coincidental match.
 
-        A write does not count if the same key and value occur again, among the matched writes or in the `later`
+        A write does not count if the same key and value recur among the matched writes or early in the `later`
         requests. For example, a heartbeat that always writes the same value would match at any position in any cluster.
         A single short value such as `true` is not enough either.
         """
@@ -230,7 +230,7 @@ class _Outcome(Enum):
 
 
 class _Rules:
-    """Reconstructs the earlier state of leases, users and alarms while walking backwards through the WAL."""
+    """Estimates the earlier state of leases, users and alarms while walking backwards through the WAL."""
 
     def __init__(self, state: StoreState, overlap: Overlap) -> None:
         self._overlap = overlap
@@ -370,7 +370,7 @@ class _History:
         self._newest, self._oldest = state.revision, max(state.compact_revision, EMPTY_STORE)
         self._positions: dict[int, int] = {state.revision: 0}
         """The candidates for the database's revision at the current WAL entry. For each candidate, the value counts the
-        WAL writes without a database record that have been seen since the last match.
+        writes since the last match that etcd probably accepted but have no record.
         """
         self._unexcused: set[int] = {state.revision}
         """The candidate revisions that match the WAL without assuming that etcd rejected a write under users or

@@ -5,7 +5,7 @@ response are read again.
     second request     served normally; the encoded rows are cached with their keys and sizes
     later requests     only the rows of keys that have changed are re-encoded
 
-Only responses that cover their entire range are cached. The engine uses this cache for paginated range requests at the
+Only responses that cover their entire range are cached. The engine uses this cache for simple range requests at the
 latest revision, except keys-only requests.
 """
 

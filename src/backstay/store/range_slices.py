@@ -3,7 +3,7 @@
 The generators yield after each slice. Writes can proceed in between, because every slice is read from the same
 `ReadView`.
 
-For a sorted request, the keys are sorted first, and only the values that appear in the response are loaded.
+For a sorted request, the keys are sorted first, and only the rows that appear in the response are encoded.
 """
 
 import heapq

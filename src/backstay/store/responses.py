@@ -20,7 +20,7 @@ class PutAnswer(NamedTuple):
 
 
 class RangeAnswer(NamedTuple):
-    """The result of a range request. `total` is the number of keys in the range, regardless of the limit and filters."""
+    """The result of a range request. `total` normally counts all keys in the range, ignoring the limit and filters."""
 
     revision: Revision
     items: tuple[KeyValue, ...] = ()

@@ -1,4 +1,4 @@
-"""A sorted set of keys in which the cost of an update does not depend on the size of the set.
+"""A sorted set of keys in which adding or removing a key stays cheap as the set grows.
 
 The set is split into sorted chunks of at most 2,000 keys. Adding or removing a key only shifts the keys in one chunk,
 and a range is counted by summing chunk lengths. `KeyIndex` uses this set for all keys, and `KeyLives` uses it for

@@ -38,7 +38,7 @@ class WriteBatch:
         self._done: list[Operation] = []
 
     def sealed(self, body: Message) -> Message:
-        """Return the version of `body` to write to the WAL, with values encrypted and the parts that had no effect removed."""
+        """Return the version of `body` to write to the WAL, with values encrypted and only the executed writes retained."""
         if isinstance(body, requests.Txn):
             return requests.Txn(success=tuple(self._done))
         return self._done[0].put or body if isinstance(body, requests.Put) else body

@@ -1,4 +1,4 @@
-"""Suppresses the log records that urllib3 and botocore emit for backstay's requests.
+"""Suppresses sensitive urllib3 and botocore log records for backstay's requests.
 
 These libraries log paths, headers and bodies, which can contain webhook URLs, session tokens and plaintext keys sent to
 AWS KMS. If backstay is embedded in an application, the records for the application's own requests are not suppressed.
@@ -21,7 +21,7 @@ _is_muted = ContextVar("is_muted", default=False)
 
 @contextmanager
 def libraries_muted() -> Iterator[None]:
-    """Suppress urllib3 and botocore log records from the current thread for the duration of the `with` block."""
+    """Suppress the current thread's log records from `_LOGGERS` for the duration of the `with` block."""
     for name in _LOGGERS:
         logging.getLogger(name).addFilter(_is_allowed)
     with _is_muted.set(True):

@@ -34,8 +34,8 @@ def _in_plain_words(phase: str) -> str:
 class Progress(Protocol):
     """Receives progress updates for a long-running task, which consists of named phases measured in bytes.
 
-    A phase ends when the next one begins or when `finish` is called. Implementations must be fast, because `advance` is
-    called for each chunk of about 1 MB. It is called from one thread at a time.
+    A phase ends when the next one begins or when `finish` is called. Implementations must be fast, because `advance`
+    may be called for every record. It is called from one thread at a time.
     """
 
     def begin(self, phase: str, total_bytes: int | None) -> None:

@@ -3,8 +3,8 @@ third-party ones.
 
     check_blob_store(lambda: MyStore(...))
 
-The factory function must return an empty blob store and is called once per requirement. All requirements are checked
-even if one fails. `ContractBroken` lists each failed requirement with the observed behaviour. No test framework is
+The factory function must return an empty blob store and is called once per requirement. The check normally continues
+after a failure. `ContractBroken` lists each failed requirement with the observed behaviour. No test framework is
 required.
 """
 

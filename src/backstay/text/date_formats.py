@@ -7,7 +7,7 @@
     2026-12-24 at 9:05 pm
 
 Ambiguous dates such as 01/10/2026, which could be in January or October, are rejected. Time zone abbreviations other
-than UTC and GMT are also rejected, because most of them refer to several zones.
+than UTC and GMT require an offset, because most of them refer to several zones.
 """
 
 import re

@@ -5,7 +5,7 @@
     30d  4w               30 days, 4 weeks
     1mo  1y               a calendar month, a calendar year
 
-A lowercase `m` means minutes, as in Go and Prometheus. An uppercase `M` is rejected because other programs use it for
+A lowercase `m` means minutes, as in Go and Prometheus. A trailing `M` is rejected because other programs use it for
 months.
 """
 

@@ -1,4 +1,4 @@
-"""Parses flag values the way Go does: booleans, numbers, durations and URLs.
+"""Parses flag values much as Go does: booleans, numbers, durations and URLs.
 
 Each parser returns the value or raises `ValueError` with a reason suitable for an error message.
 """

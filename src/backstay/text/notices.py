@@ -10,7 +10,7 @@ from typing import Protocol, TypedDict
 
 
 class Routine(str):
-    """An informational notice that does not affect the user's decision. It is shown only with `-v` or `--plan`."""
+    """An informational notice that does not affect the user's decision. `recover` normally hides it."""
 
     __slots__ = ()
 

@@ -19,7 +19,7 @@ zone.
     yesterday 07:05, friday at 6 pm       that instant, or the backup taken during that minute
     18:00, 18:00:06 UTC                   that time today, which must be in the past
     18:00+02:00, yesterday 6 pm -0500     a time in another zone, which also determines the day
-    29 Dec, 29 Dec 02:00 UTC              backstay's output format: the most recent such day or minute
+    29 Dec, 29 Dec 02:00 UTC              backstay's output format; the most recent such date is used
     before 2026-10-01, before friday      the instant just before that day
 """
 
@@ -137,7 +137,7 @@ def _without_zone(text: str) -> tuple[str, timedelta]:
 
 
 def read_relative(text: str, now: datetime) -> Span | None:
-    """Parse a day or time relative to `now`. Return None if `text` is not a relative time. Raises `ValueError` if it is
+    """Parse a day or time relative to `now`. Return None if `text` is not recognised. May raise `ValueError` if it is
     invalid or ambiguous.
     """
     plain, offset = _without_zone(text)

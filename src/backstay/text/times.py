@@ -1,4 +1,4 @@
-"""Formats times and ages for display. All times are in UTC, and the output of `moment_text` is valid input for `--at`."""
+"""Formats times and ages for display. All times are in UTC, and `moment_text` uses a format that `--at` can parse."""
 
 from collections.abc import Iterable
 from datetime import datetime, timedelta
@@ -28,5 +28,5 @@ def need_seconds(times: Iterable[datetime]) -> bool:
 
 
 def age_text(age: timedelta) -> str:
-    """Format a duration in its largest unit, rounded down, such as `40 s`, `12 min`, `14 h` or `9 days`."""
+    """Format a duration in a single unit, rounded down, such as `40 s`, `12 min`, `14 h` or `9 days`."""
     return span_text(age, units=1)

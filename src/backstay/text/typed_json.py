@@ -1,8 +1,8 @@
 """Converts dataclasses to and from JSON values using msgspec, for journals, host state and remote calls.
 
 New fields must have defaults so that older journals remain readable. Unknown fields are rejected, because they indicate
-a plan from a later release that this release might execute incorrectly. Host state is read with `ignores_unknown` so
-that later releases can add fields to it.
+a plan from a later release that this release might execute incorrectly. Most host state is read with `ignores_unknown`
+so that later releases can add fields.
 
 Callers serialise the values with the standard `json` module, because `msgspec.json` rejects the lone surrogates that
 represent non-UTF-8 file names and file contents.

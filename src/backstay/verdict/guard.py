@@ -15,11 +15,11 @@ from backstay.verdict.writes import has_open_break, lacks_writes
 def members_to_confirm(state: ClusterState, replaced: Iterable[MemberState], kept: Members = ()) -> Members:
     """Return the members whose data must not be replaced until the operator confirms by typing a member's name.
 
-    `replaced` lists the members whose data the plan replaces, and `kept` lists the members that keep their data.
-    Confirmation is required for a member in either of these cases:
+    `replaced` lists the members whose data the plan replaces, and `kept` lists the members that keep their data. A
+    member normally requires confirmation in these cases:
 
     * It is serving requests, unless it is known to have lost all of its keys.
-    * It has acknowledged writes that the kept members do not have.
+    * Some members are kept, and it has acknowledged writes that they are missing.
     """
     return tuple(
         member
@@ -47,8 +47,8 @@ def lacks_data(member: MemberState) -> bool:
 
 
 def _has_lost_everything(state: ClusterState, member: MemberState) -> bool:
-    """Check whether a serving member has lost all of its user keys. Only then can a serving member be replaced without
-    the operator's confirmation, because it has no data left to lose.
+    """Check whether a serving member has lost all of its user keys. If so, it can be replaced without the operator's
+    confirmation, because it has no data left to lose.
 
     An empty member has not necessarily lost anything: a cluster that is used as a queue can legitimately be empty. A
     backup or another member must therefore show that the member used to have keys.

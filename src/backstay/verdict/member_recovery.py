@@ -11,7 +11,7 @@ from backstay.verdict.writes import have_data, serving_rival
 
 
 class MemberRecovery(Enum):
-    """The next step in recovering a member. `RESTORE_ONLY_MEMBER` and the values after it apply only when no other
+    """The next step in recovering a member. `RESTORE_ONLY_MEMBER` and later values normally apply only when no other
     member is serving requests.
     """
 

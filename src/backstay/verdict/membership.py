@@ -25,8 +25,8 @@ def serving_clusters(members: Iterable[MemberState]) -> list[Members]:
 
 
 def serve_together(one: MemberState, other: MemberState) -> bool:
-    """Check whether `one` and `other` are two different members of the same cluster. If a member list or member ID is
-    unknown, the checks that need it are assumed to pass.
+    """Check whether `one` and `other` are two different members of the same cluster. Return True if either member list
+    is unknown. Unknown member IDs are not checked.
     """
     if not (one.lists and other.lists):
         return True

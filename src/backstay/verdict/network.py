@@ -19,7 +19,7 @@ def cut_off_members(state: ClusterState, groups: list[Members]) -> Members:
     A member that is not serving qualifies only if restoring connectivity would produce a single working cluster. It
     must either be in the member list of a serving majority, or form a majority with other disconnected members.
 
-    If there is no such member, return any serving members that cannot reach each other.
+    Failing that, if there is one group, return its members that cannot reach another.
     """
     waiting = [member for member in state.members if not member.serves and _runs_with_valid_data(state, member)]
     if not groups:
@@ -98,7 +98,7 @@ def _list_each_other(member: MemberState, other: MemberState) -> bool:
 
 def _with_blocked_links(groups: list[Members]) -> Members:
     """Return the members that serve the same data but cannot reach each other. They keep working because they can still
-    reach the leader, but they will stop if the leader fails.
+    reach the leader, but they may stop if the leader fails.
     """
     serving = groups[0] if len(groups) == 1 else ()
     hosts = {member.host for member in serving}

@@ -28,7 +28,7 @@ def usable_sources(state: ClusterState) -> list[Source]:
 
 
 def best_sources(state: ClusterState) -> list[Source]:
-    """Return the sources that are not superseded by another source, highest revision first."""
+    """Return the best usable sources (see `find_heads`), starting with the highest revision."""
     usable = {source.state: source for source in usable_sources(state) if source.state is not None}
     return [usable[head] for head in dict.fromkeys(find_heads(list(usable), state.max_key_loss))]
 

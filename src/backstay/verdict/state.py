@@ -27,7 +27,7 @@ class Status(Enum):
     RUNS = "does not serve"
     STOPPED = "down"
     SILENT = "does not answer"
-    """The member does not respond on its ports, and its host has not been examined."""
+    """The member has not responded, and its host has not been examined."""
 
 
 class Data(Enum):
@@ -78,9 +78,7 @@ class RaftLog(NamedTuple):
 
 
 class BlockedLink(NamedTuple):
-    """A failed connection attempt to the member on `host`, which is known to be there. `why` is the operating system's
-    error message.
-    """
+    """A failed connection attempt to the member on `host`, which is known to be there. `why` is the error message."""
 
     host: str
     url: str
@@ -89,7 +87,7 @@ class BlockedLink(NamedTuple):
 
 class DataHash(NamedTuple):
     """A member's HashKV. All members are asked for the hash at the same revision. A member that does not have that
-    revision returns the hash at its latest revision instead.
+    revision reports its latest revision and a dummy hash.
     """
 
     revision: int
@@ -99,7 +97,7 @@ class DataHash(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MemberState:
-    """The observed state of a cluster member. IDs and numbers are 0 if unknown."""
+    """The observed state of a cluster member. Most numbers are 0 if unknown."""
 
     host: str
     """The member's host, which identifies the member within a `ClusterState`."""
@@ -113,7 +111,7 @@ class MemberState:
     id: int = 0
     cluster_id: int = 0
     lists: tuple[Member, ...] = ()
-    """The cluster's member list, as reported by this member or read from its data files."""
+    """The cluster's member list, normally reported by this member or read from its files."""
     is_learner: bool = False
     data: Data = Data.UNKNOWN
     revision: int = 0
@@ -179,7 +177,7 @@ class Source:
 
     # Contents
     state: KnownState | None = None
-    """A summary of the source's data, or None if the source cannot be read."""
+    """A summary of the source's data, or None if its contents are unknown."""
     problem: str = ""
     """The reason why the source cannot be read."""
     is_locked: bool = False
@@ -207,15 +205,15 @@ class Source:
 
     # Holds and operator decisions
     is_held: bool = False
-    """Whether this backup is under a retention hold because the cluster lost data after it was taken."""
+    """Whether this source contains a backup that is on hold because the cluster later lost data."""
     is_released: bool = False
-    """Whether the operator has acknowledged a history break that occurred after this backup."""
+    """Whether this backup may expire, for example because a later history break was acknowledged."""
     is_accepted: bool = False
     """Whether the source contains no user keys and the operator has confirmed that this is expected."""
 
     # Comparison with other sources
     is_replaced: bool = False
-    """Whether this source's data is contained in another source on the same host."""
+    """Whether this source was ruled out, normally by a better one on the same host."""
     agreeing: tuple[str, ...] = ()
     """The hosts whose members are confirmed to have the same history as this source. The comparison uses either HashKV
     or hashes of the individual records and keys.

@@ -1,4 +1,4 @@
-"""The decision table for diagnosing a cluster. The first matching row determines the result.
+"""The decision table for diagnosing a cluster. The first matching row normally applies.
 
 1. An earlier operation is unfinished: resume it or roll it back (`Finish`).
 2. A member cannot start or connect, for a reason other than its data: fix the problem (`Repair`), or restore
@@ -44,8 +44,8 @@ from backstay.verdict.writes import has_open_break, lacks_writes, newer_member, 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Request:
-    """The recovery that the operator has requested. A request limits which recoveries can be chosen, but it does not
-    disable any checks.
+    """The recovery that the operator has requested. A request limits which recoveries can be chosen, but the safety
+    checks still apply.
     """
 
     source: Source | None = None
@@ -66,8 +66,8 @@ def decide(state: ClusterState, request: Request = NO_REQUEST) -> Verdict:
     Finishing an interrupted recovery and repairing a member take precedence over everything else. Next, if the operator
     has requested a source, the result is the smallest change that gives all members that source's data.
 
-    Otherwise, the result preserves every acknowledged write that has been observed. If that is impossible, the decision
-    is left to the operator (`Choose`).
+    Otherwise, the result normally preserves every acknowledged write that has been observed. If that is impossible, the
+    operator must decide (`Choose`).
     """
     groups = _serving_groups(state)
     if begun := tuple(one for one in state.members if one.unfinished in (Unfinished.RECOVERY, Unfinished.ROLLBACK)):
@@ -159,8 +159,8 @@ def _find_objection(state: ClusterState, group: Members) -> tuple[Conflict, Memb
 def _take_best_source(state: ClusterState, request: Request, conflict: Conflict, members: Members = ()) -> Verdict:
     """Decide what to do when it is unclear which data is correct (rows 3 and 6 of the decision table).
 
-    A recovery source is selected automatically only if it contains the data of all other sources. Otherwise, every
-    choice loses some writes, so the operator must decide.
+    A source is selected automatically only if it contains the data of all other usable sources. Otherwise, every choice
+    loses some writes, so the operator must decide.
     """
     best = _with_differing_members(state, best_sources(state))
     # Do not make the operator choose between sources during an outage only because the number of keys has dropped
@@ -218,8 +218,8 @@ def _without_backups(state: ClusterState, conflict: Conflict, members: Members, 
 def _take(state: ClusterState, request: Request, source: Source) -> Verdict:
     """Decide how to give all members the data in `source` with the least disruption.
 
-    If a running cluster already has that data and can accept new members, the other members join it. Otherwise, a new
-    cluster is bootstrapped from the source.
+    If a running cluster is serving that source and can accept new members, the other members join it. Otherwise, a new
+    cluster is normally bootstrapped.
     """
     group, founder = _group_serving(state, source), state.member_on(source.host)
     if group is not None:
@@ -234,7 +234,7 @@ def _take(state: ClusterState, request: Request, source: Source) -> Verdict:
 
 
 def _keep(state: ClusterState, request: Request, group: Members) -> Verdict:
-    """Decide what to do when the members in `group` will keep running with their current data. The other members can
+    """Decide what to do when the current data of the members in `group` will be kept. The other members can normally
     rejoin them without a backup or a private key.
 
     This implements rows 4, 7 and 8 of the decision table.

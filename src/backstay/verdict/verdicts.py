@@ -1,4 +1,4 @@
-"""The diagnoses that `decide` can return. Each diagnosis identifies the members that need to be changed. These are not
+"""The diagnoses that `decide` can return. Most diagnoses identify the members that need to be changed. These are not
 always the members that report errors.
 """
 
@@ -76,8 +76,8 @@ class Bootstrap:
     cluster from `source`, and the others join it.
 
     * `source` is None if the available recovery sources have not been compared.
-    * `newer` is a member that has more recent data than the source, if there is one. The operator must confirm that
-      this member's data will be discarded.
+    * `newer` is a member with more recent data than the source, if one was found. The operator must confirm that this
+      member's data will be discarded.
     """
 
     founder: MemberState
@@ -87,8 +87,8 @@ class Bootstrap:
 
 @dataclass(frozen=True, slots=True)
 class Start:
-    """The diagnosis that the operator must either start the members in `missing` or declare them permanently lost.
-    `otherwise` is the diagnosis that applies if they are lost.
+    """The diagnosis that the operator must locate or start the members in `missing`, or declare them lost. `otherwise`
+    is the diagnosis that applies if they are lost.
     """
 
     missing: Members

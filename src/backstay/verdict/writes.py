@@ -2,8 +2,8 @@
 the backups, and it compares a recovery source with the other members.
 
 Raft determines which of two logs is more recent from their last entries. That only works if the logs share a history,
-which is not true of a wiped member, because it starts a new log under its old ID. Logs are therefore not compared if
-there is evidence that their histories differ.
+which is not true of a wiped member, because it starts a new log under its old ID. Most checks therefore do not compare
+logs whose histories appear to differ.
 """
 
 from collections.abc import Iterable
@@ -184,13 +184,13 @@ def newest_log(members: Iterable[MemberState]) -> MemberState | None:
 
 
 def newer_member(state: ClusterState, source: Source, *, is_named: bool) -> MemberState | None:
-    """Return a member that has later writes than the recovery source, or None if there is no such member.
+    """Return a member that has later writes than the recovery source, or None if none is found.
 
     The check is normally skipped if all sources have been read, because the plan then already shows what would be lost.
     An operator who specifies a snapshot or a time also expects to get older data.
 
-    An operator who specifies a member's data directory, however, expects the latest data. Such a source is therefore
-    always compared with the other members' WALs.
+    An operator who specifies a member's current data directory, however, expects the latest data. Such a source is
+    therefore always compared with the other members' WALs.
     """
     if state.has_all_sources and not (is_named and source.log is not None):
         return None
@@ -245,17 +245,17 @@ def is_best_source(founder: MemberState, members: Members) -> bool:
 
 
 def with_other_history(state: ClusterState, source: Source) -> Members:
-    """Return the other examined members whose history has diverged from the recovery source. Members that have been
+    """Return the other examined members whose history has diverged from the recovery source. Members that were just
     wiped, or whose data predates an earlier recovery, are ignored.
     """
     return tuple(member for member in _compared_with(state, source) if _has_other_history(member, source))
 
 
 def why_loss_unknown(state: ClusterState, source: Source) -> str:
-    """Explain why recovering from `source` may lose acknowledged writes. Return an empty string if it is certain that
-    none are lost.
+    """Explain why other members may have acknowledged writes that are missing from `source`. Return an empty string if
+    they cannot have any.
 
-    etcd acknowledges a write only after a majority of members has it in their WALs. No writes are lost if all of the
+    etcd acknowledges a write only after a majority of members has it in their WALs. They cannot have any if all of the
     following are true:
 
     * Every possible majority includes a member whose WAL was compared with the source.
@@ -296,7 +296,7 @@ def _is_log_comparable(member: MemberState, source: Source) -> bool:
     """Check whether a member's WAL can be compared with the recovery source. The WAL must belong to the same history
     and extend to the last write that the member acknowledged.
 
-    This rules out a truncated WAL, and also the new WAL of a member that was wiped.
+    This normally rules out a truncated WAL and the new WAL of a wiped member.
     """
     is_listed = any(listed.id == member.id for listed in source.members)
     if not member.is_examined or not is_listed or _has_other_history(member, source):
@@ -318,9 +318,9 @@ def _is_log_comparable(member: MemberState, source: Source) -> bool:
 def _compared_with(state: ClusterState, source: Source) -> list[MemberState]:
     """Return the examined members on other hosts that can be compared with `source`.
 
-    Wiped members are excluded, as are members whose data predates the recovery that produced the source. A recovered
-    cluster starts a new WAL, so those old members would wrongly appear to be ahead of it. They are recognised by their
-    old member IDs and lower revisions.
+    Newly wiped members are excluded, as are members whose data predates the recovery that produced the source. A
+    recovered cluster starts a new WAL, so those old members would wrongly appear to be ahead. They are recognised by
+    their old member IDs and lower revisions.
     """
     ids, revision = {member.id for member in source.members}, source.fingerprint.revision
     others = (member for member in state.members if member.is_examined and member.host != source.host)

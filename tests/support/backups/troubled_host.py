@@ -1,5 +1,5 @@
-"""A test host with nightly backups, a driver for each scheduling method, and a set of faults to inject. Each fault
-violates one requirement in `backstay.toml`.
+"""A test host with nightly backups, a driver for each scheduling method, and a set of faults to inject. Each fault is
+expected to trigger an alert.
 """
 
 import json

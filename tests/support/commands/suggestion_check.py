@@ -1,7 +1,7 @@
-"""Validates every backstay command that is suggested during a test, whether in errors, findings or command output.
+"""Validates the backstay commands that are suggested during a test, whether in errors, findings or command output.
 
-A suggested command must parse and must repeat any `--config` and `--state-dir` options that the user passed. It must
-also not contain a placeholder for a value that backstay knew. The check determines these values from the running
+A suggested command must parse and normally repeat any `--config` and `--state-dir` options that the user passed. It
+must not contain a placeholder for a value that backstay knew. The check determines these values from the running
 command's arguments, so that it does not rely on the code under test.
 
 The output of a subprocess is checked if it was read through `subprocess.run` or `Popen.communicate`.

@@ -1,4 +1,4 @@
-"""Helpers that corrupt golden data directories the way accidents do, by combining intact files from different points in time."""
+"""Helpers that corrupt golden data directories the way accidents do, for example by putting back an older database."""
 
 from pathlib import Path
 

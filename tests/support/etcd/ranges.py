@@ -1,8 +1,7 @@
 """A reference implementation of an etcd range read at a given revision.
 
 A range read at revision R finds each user key's newest record at or below R, and returns it if it is a put (etcd-files
-sections 2.4 and 2.5). R must be between the compact revision and the current revision, which callers check with
-`hashkv.check_revision`.
+sections 2.4 and 2.5). R must be between the compact revision and the current revision.
 
     revision 2: put a="1"
     revision 3: put b="2"      a read at 3 returns a="1" and b="2"

@@ -5,8 +5,7 @@
 
     @pytest.mark.parametrize("seed", few(range(8), 2))         # two seeds, or eight
 
-Samples are deterministic, so failures are reproducible. Only generated cases are sampled; explicitly written cases
-always run.
+Samples are deterministic, so failures are reproducible.
 """
 
 from collections.abc import Sequence

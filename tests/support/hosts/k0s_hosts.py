@@ -217,7 +217,7 @@ def k0s_cluster(place: Path, count: int, *, is_real: bool) -> Iterator[list[Cont
 
 def _install_programs(opt: Path, addresses: Sequence[str], *, is_real: bool) -> None:
     """Install the hosts' binaries in `opt`. etcd and the other components go in the `unpacked` subdirectory, because a
-    k0s that was built without embedded binaries looks them up in PATH.
+    k0s without embedded binaries looks most of them up in PATH.
     """
     etcd = peers.peer("3.6.16").etcd
     (opt / "bin").mkdir(parents=True)

@@ -60,8 +60,8 @@ class Condition(Enum):
     CUT_OFF = auto()
     """The member is running with intact data, but a firewall rejects its connections."""
     ISOLATED = auto()
-    """A firewall blocks the member as in `CUT_OFF`, but backstay can still connect to it. This happens when backstay
-    runs in a Job next to the member's pod.
+    """A firewall blocks the member as in `CUT_OFF`, but no blocked link is detected. This happens when backstay runs in
+    a Job next to the member's pod.
     """
     HALF_CUT = auto()
     """The member is healthy but cannot reach one other follower."""

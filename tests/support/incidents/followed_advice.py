@@ -1,5 +1,5 @@
-"""A simulated administrator who blindly runs every NEXT command that `doctor` suggests and checks after each step that
-it did no harm.
+"""A simulated administrator who blindly follows the NEXT commands that `doctor` suggests and checks after each step
+that it did no harm.
 
 The administrator only uses the CLI and its JSON output. Suggested commands are never passed to a shell: backstay
 commands run in-process, and the host's mocks handle the rest.

@@ -154,7 +154,7 @@ def _nothing(site: Site) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """A fault to inject into one host. `before` runs while the member is still healthy, and `after` runs once it has
+    """A fault to inject into a cluster. `before` runs while the member is still healthy, and `after` runs once it has
     stopped.
 
     `parts` lists what the fault affects, separated by spaces. Two faults are never combined if they affect the same

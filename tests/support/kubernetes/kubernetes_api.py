@@ -5,7 +5,7 @@
     with Informer(api, "/api/v1/namespaces/shop/configmaps") as informer:
         informer.objects                       # name -> resource version, updated by a watch
 
-An unsuccessful response raises `Refused` with the HTTP status. A watch on compacted history raises it with status 410.
+An HTTP error normally raises `Refused` with its status. A watch on compacted history raises it with status 410.
 """
 
 import http.client

@@ -380,9 +380,7 @@ BROKEN_BY: dict[str, dict[str, object]] = {
     "storage-away": {"backups_work": False},
     "overwritten-key": {"backups_work": False},
 }
-"""The effects of each incident that the output checker (`tests.support.referee`) cannot observe for itself, so that the
-test has to declare them.
-"""
+"""The effects of incidents that the test declares to the output checker (`tests.support.referee`) instead of observing them."""
 ACCIDENTS: dict[str, Callable[[Installation], AbstractContextManager[None]]] = {
     "deleted-namespace": deleted_namespace,
     "cut-off-member": cut_off_member,

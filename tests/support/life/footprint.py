@@ -1,5 +1,5 @@
-"""Checks the fourth guarantee of the lifecycle test: backstay does not use the disk space reserved for etcd, and every
-file that backstay leaves on a host is listed in the manual.
+"""Checks the fourth guarantee of the lifecycle test: only recoveries and repairs use the disk space reserved for etcd,
+and the manual lists every file that backstay leaves on a host.
 """
 
 import contextlib

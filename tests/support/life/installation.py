@@ -89,7 +89,7 @@ class Installation:
 
     def set_up(self, *, is_released: bool) -> None:
         """Install, configure and deploy backstay. If an earlier release is being installed (`is_released`), the
-        credentials are passed to `deploy` as well, because its `config init` does not save them.
+        credentials are passed to `deploy` as well, because its `config init` may not save them.
         """
         for machine in self.cluster.members:
             machine.install_backstay(self.source)
@@ -196,8 +196,8 @@ class Installation:
             self.deploy()
 
     def _supply_api_server(self) -> None:
-        """Reinstall the API server on its separate machine from the user's own copy of its files. The user kept that
-        copy because `status` warned that the files are not backed up.
+        """Reinstall the API server on its separate machine from the user's own copy of its files. If Secrets are
+        encrypted, backstay must have warned the user to keep that copy.
         """
         require(
             self.user.keeps_keys_elsewhere or not self.setup.is_encrypted,

@@ -128,8 +128,8 @@ class Referee:
         return Statement(speaker=speaker, host=about, time=self._stage.now(), text=text, line=line)
 
     def _try_advice(self, said: Statement, hosts: Sequence[str], tried: set[tuple[str, str]]) -> None:
-        """Run each command that backstay's output suggests, to check that it works. Commands that make changes are run
-        with `--dry-run`. If the advice specifies one of `hosts`, the command runs on that host.
+        """Check most commands that backstay's output suggests by running them. Commands that make changes are run with
+        `--dry-run`. If the advice specifies one of `hosts`, the command runs on that host.
         """
         for line in printed_commands(said.text):
             if said.speaker is Speaker.DOCTOR and _is_doctor(line):

@@ -47,7 +47,7 @@ def replace_root_key(place: Path, root: SigningKey) -> None:
     """Replace a repository's root key with `root`. This is needed because most golden repositories have no recovery
     kit, so their original root key is unavailable.
 
-    The files that the old key signed are signed again with the new key. This is safe because no other file depends on
+    The description, trust documents and confirmations are signed again. This is safe because no other file depends on
     their exact bytes.
     """
     previous = ""

@@ -1,7 +1,7 @@
 """Generates golden data for a host that has taken, maintained and copied backups for some time. See
 tests/data/repository/README.md.
 
-The script only uses the CLI. Run it with the release whose output is to be recorded:
+The script drives the CLI. Run it with the release whose output is to be recorded:
 
     python -m tests.support.samples.golden_host DIRECTORY
 """

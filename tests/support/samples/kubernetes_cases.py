@@ -21,7 +21,7 @@ ROOT = Path(__file__).resolve().parents[2] / "data" / "kubernetes"
 NAMES = tuple(sorted(path.parent.name for path in ROOT.glob("*/snapshot.db.xz")))
 
 _CONFIGURATIONS = ("encryption-3.yaml", "encryption.yaml")
-"""The EncryptionConfiguration file names to try. The first one that exists can decrypt all of a case's values."""
+"""The EncryptionConfiguration file names to try. The first one that exists covers all of a case's values."""
 
 
 @dataclass(frozen=True)

@@ -1,8 +1,8 @@
 """Records the structure of the `-o json` output, so that scripts written for earlier releases keep working.
 
 `tests/data/released_output.json` lists the commands of one session, each with its exit status and output fields. The
-commands run in one process against two snapshots, a repository, an embedded server and a configuration that uses nearly
-every setting. `tests/docs/test_released.py` compares the results.
+commands run in one process against two snapshots, a repository, an embedded server and a configuration that uses many
+settings. `tests/docs/test_released.py` compares the results.
 
 For a release, add new commands with the value `null`, then record the current output using an empty working directory:
 

@@ -57,7 +57,7 @@ def pages_of_records(data: bytes) -> dict[bytes, set[int]]:
 
 
 def silent_pages(data: bytes) -> set[int]:
-    """Return the pages that contain only value data, because corruption in them would go undetected. Each is the last
+    """Return the pages that hold the end of a value and in which corruption would go undetected. Each is the last
     overflow page of a leaf, and holds either the leaf's entire last value or only the final few bytes of that value.
     """
     bucket = open_database(data).bucket(schema.KEY)

@@ -121,8 +121,8 @@ class Killed:
 
 
 def kill_again_and_again(peer: Peer, place: Path, rounds: int, seed: int) -> None:
-    """Kill the server three times in each of `rounds` rounds: at a random time, while a checkpoint appends to the
-    database file, and while a defragmentation rebuilds it.
+    """Kill the server three times in each of `rounds` rounds: at a random time, soon after a checkpoint starts, and
+    soon after a defragmentation starts.
     """
     killed = Killed(peer, place, seed)
     for _ in range(rounds):

@@ -52,7 +52,7 @@ _ADDRESSES = {
 class Receiver:
     """An alert receiver parsed from the `alert` setting. Exactly one of `mail`, `hook` and `command` is set.
 
-    For email, `server` is the SMTP server as `HOST:PORT` and `sender` is the From address. For a webhook, `service`
+    For email, `server` is the SMTP server's `HOST[:PORT]` and `sender` is the From address. For a webhook, `service`
     selects the request format.
     """
 

@@ -1,8 +1,8 @@
 """Decide when to send an alert and compose its text.
 
-A message is sent when a problem begins, when it changes, once a day while it persists, and when it is resolved. Each
-`Topic` is tracked separately, so that a successful backup does not resolve the alert for a failed restore test. A
-problem stays open until a later run repeats the same check and the check passes.
+A message is normally sent when a problem begins, when it changes, once a day while it persists, and when it is
+resolved. Each `Topic` is tracked separately, so that a successful backup does not resolve the alert for a failed
+restore test. A problem normally stays open until the same check passes in a later run.
 """
 
 import contextlib

@@ -74,8 +74,8 @@ def readers(histories: Mapping[str, Sequence[Trust]], since: datetime, until: da
 def actions(
     histories: Mapping[str, Sequence[Trust]], entries: Iterable[Entry], since: datetime, until: datetime
 ) -> list[Action]:
-    """Return the key changes and logged actions in the period, oldest first. An action that appears in several
-    repositories is listed once.
+    """Return the period's key changes and logged actions, oldest first. An action in several repositories is normally
+    listed once.
     """
     changes = (
         (name, Action(after.time, KEY_CHANGE, _change_text(before, after)))

@@ -1,7 +1,7 @@
 """Watch a repository for corruption between backups: missing data files, or corruption found by a restore or
 verification.
 
-Reading a repository's full state is expensive, so it is read only when these signs of corruption have changed.
+Reading a repository's full state is expensive, so it is read only when these signs may have changed.
 """
 
 import hashlib
@@ -71,8 +71,8 @@ class CorruptionWatch:
     def changed_states(
         self, copies: Sequence[RepositoryCopy], memory: RunMemory, now: datetime, *, at_once: bool
     ) -> dict[str, CopyState]:
-        """Check whether the signs of corruption in each repository have changed, and return the current state of the
-        repositories where they have. Unreadable repositories are skipped.
+        """Check the repositories that are due, and return the current state of those whose signs of corruption may have
+        changed. Unreadable repositories are skipped.
         """
         checks = self._load()
         on_host = self._evidence_on_host()

@@ -29,8 +29,8 @@ UNAVAILABILITY = frozenset(
     }
 )
 CONSEQUENCES = frozenset({"archive-behind", "archive-failing", "archive-stopped", "snapshot-stale"})
-"""Problems that an etcd outage can cause, but that can also have other causes. A silence postpones their alerts only
-while etcd is down.
+"""Problems that an etcd outage can cause, but that can have other causes. A silence postpones their alerts only while a
+member is down.
 """
 
 

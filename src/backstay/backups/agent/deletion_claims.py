@@ -12,10 +12,10 @@ from backstay.repository.notes.turns import TurnNotes
 
 def claim_extra_backup(copy: RepositoryCopy, after: datetime, now: datetime, max_wait: timedelta) -> str:
     """Try to reserve the next extra (unscheduled) backup for this host, so that other hosts do not take it too. `after`
-    is the time of the previous extra backup.
+    is the time of today's last extra backup, or midnight.
 
-    Return an empty string if this host may take the backup. If another host reserved it less than `max_wait` ago,
-    return that host's name.
+    Return an empty string if this host may take the backup, or the name of another host that reserved it less than
+    `max_wait` ago.
     """
     with copy.opened() as repository:
         hosts = len(repository.trust.writers)

@@ -1,6 +1,6 @@
 """The interface to a backup destination: a repository, a directory of plain files, or a simulation in tests.
 
-with copy.open() as opened:           raises storage errors before the cluster is read
+with copy.open() as opened:           open the storage, which may raise errors
     opened.newest(now)                time of the newest backup; if recent, the destination is skipped
     opened.store(source, taken)       write a backup, which is complete when the call returns
     opened.check_and_mark(now, last)  verify backups and mark expired ones for deletion
@@ -31,7 +31,7 @@ single backup is tolerated even if it exceeds this fraction.
 
 @dataclass(frozen=True, slots=True)
 class Stored:
-    """A newly written backup. `bytes` is the number of bytes uploaded, and `note` explains why a full backup was taken."""
+    """A stored backup. `bytes` is the number of bytes uploaded, and `note` is a remark, such as why it is a full backup."""
 
     point: str
     bytes: int
@@ -40,8 +40,8 @@ class Stored:
     needs_check: bool = False
     """Whether the destination must be checked now, because corruption has been reported or backups have disappeared."""
     is_break: bool = False
-    """Whether this backup revealed that etcd's revision history does not continue from the previous backup (a history
-    break). Earlier breaks that are still unresolved appear only in `findings`.
+    """Whether this backup revealed that etcd may have lost data since the previous backup (a history break). Earlier
+    breaks that are still unresolved appear only in `findings`.
     """
     base_reason: str = ""
     manifest: Manifest | None = None
@@ -107,7 +107,7 @@ class CheckResult:
     disputed: int = 0
     """The number of backups that are marked for deletion or listed as deleted even though the retention policy keeps them."""
     marked_since: int = 0
-    """The number of backups that were marked for deletion under the retention policy since the previous check."""
+    """The number of backups that were marked for deletion since the previous check, minus the disputed ones."""
     recalled: int = 0
     """The number of backups that were marked for deletion and that this host has now unmarked because the retention
     policy changed.
@@ -115,13 +115,13 @@ class CheckResult:
     drilled_elsewhere: Verified | None = None
     """The result of the last restore test, if that test passed and used a backup taken by another host."""
     left_to_drill: str = ""
-    """The ID of the new backup if its verification was left to the restore test, which reads the backup anyway. Old
-    backups are not marked for deletion until that test has run.
+    """The ID of the new backup if its verification was left to the restore test, which reads the backup anyway. Marking
+    old backups for deletion is then postponed as well.
     """
 
 
 NO_DRILL = (errors.TargetFull, errors.MemoryExhausted, errors.DrillAborted)
-"""Errors that abort a restore test to protect the host's resources. They do not indicate a problem with the backup."""
+"""Errors that abort a restore test, such as a lack of resources. They do not indicate a problem with the backup."""
 NO_DRILL_CODES = frozenset(error.kind.code for error in (*NO_DRILL, errors.Interrupted))
 """The error codes that mean that a backup's restore test was not completed. A process that was killed by the kernel is
 treated as interrupted.
@@ -132,8 +132,8 @@ treated as interrupted.
 class OwnMaintenance:
     """The result of the maintenance that a backup host performed on one destination.
 
-    `drilled` is the result of the restore test, and is set only if a test passed. `waiting` lists each backup that is
-    marked for deletion but was not deleted, with the reason.
+    `drilled` is the result of the restore test, and is set only if a test passed. `waiting` lists backups whose
+    deletion was postponed, each with the reason.
     """
 
     drilled: Verified | None = None
@@ -174,8 +174,8 @@ class CopyState:
 
     * `point`, `newest`: the ID or file name of the newest backup, and its time.
     * `verified`: the highest verification level of the newest backup that has been verified.
-    * `rebuilt`: the last verification that rebuilt a complete backup.
-    * `failed`: set if a backup's last verification did not reach the requested level.
+    * `rebuilt`: the last successful verification that rebuilt a backup.
+    * `failed`: an unresolved verification failure, other than a failed drill.
 
     Only `copy_state.build_state` creates instances. The fields have no defaults so that none can be omitted by mistake.
     """
@@ -214,7 +214,7 @@ class CopyState:
     """The times of the corrupt backups that are newer than the last intact backup, oldest first."""
     overdue: int
     """The number of backups that expired days ago but have not been deleted. It is zero if deletion is still making
-    progress, meaning that another backup has been deleted since they expired.
+    progress, meaning that another backup has been deleted recently.
     """
     is_encrypted: bool
     key_used: datetime | None
@@ -242,8 +242,8 @@ class CopyState:
     recent: tuple[Entry, ...]
     """Recent audit log entries from other hosts, oldest first."""
     last_written: str
-    """The regular backup that was written last. This is normally the newest backup (`point`). The two can differ, for
-    example if the last backup may contain older data than its timestamp suggests.
+    """Normally the regular backup that was written last, and the same as the newest backup (`point`). The two can
+    differ, for example if the last backup may contain older data than its timestamp suggests.
     """
     assessment: Assessment
     """The assessment of the most recently written backup (`last_written`)."""
@@ -264,8 +264,8 @@ class OpenCopy[Source](Protocol):
     """An open backup destination. Its methods propagate storage errors."""
 
     def newest(self, now: datetime) -> datetime | None:
-        """Return the time of the cluster's newest backup that counts towards the schedule. Backups dated in the future
-        are considered only if there are no others.
+        """Return the time of the cluster's newest backup that counts towards the schedule. The time may be in the
+        future if a host's clock was wrong.
         """
         ...
 
@@ -274,7 +274,7 @@ class OpenCopy[Source](Protocol):
         ...
 
     def check_and_mark(self, now: datetime, last: datetime | None) -> CheckResult:
-        """Verify the backups as thoroughly as this host can, and mark expired backups for deletion.
+        """Verify the backups that are due, and delete expired backups or mark them for deletion.
 
         `last` is the time of the previous call.
         """
@@ -307,9 +307,9 @@ class OpenMaintainableCopy(Protocol):
     """An open destination that supports maintenance."""
 
     def maintain(self, now: datetime, *, rebuild: bool, within: timedelta) -> MaintenanceResult:
-        """Verify backups, merge data files and delete expired backups. Afterwards, no backup's last verification is
-        older than `within`.
+        """Verify the backups that are due, aiming to cover them all in the period `within`.
 
-        If `rebuild` is true, also rebuild the newest backup.
+        In a repository, also merge data files, delete expired backups and, if `rebuild` is true, rebuild the newest
+        backup.
         """
         ...

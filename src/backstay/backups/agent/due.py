@@ -17,8 +17,8 @@ back up this host's files or record the result of this host's revision history c
 """
 
 _JOINS_EARLY = 10
-"""A destination that will be due within a tenth of its backup interval is backed up early, together with the
-destinations that are due now. This does not apply with a cron schedule.
+"""A destination that will be due within a tenth of its backup interval is normally backed up early, together with those
+that are due now. This does not apply with a cron schedule.
 """
 _LONGER_WHILE_FRESH = 5
 """The factor that is applied to the retry delay while any destination has a recent backup. A retry is less urgent in that case."""
@@ -34,11 +34,11 @@ class Triggers:
     count as current.
     """
     changed_files: Collection[str] = ()
-    """The destinations whose last backup does not include a key file or static pod manifest that now exists on the host."""
+    """The destinations whose last backup from this host does not include a control-plane file that now exists."""
     has_unsaved_auth: bool = False
     """Whether this host must back up a change to etcd's users or roles, which the change archive does not capture."""
     has_open_alert: bool = False
-    """Whether a backup failure alert is open while etcd is healthy. Only a successful backup can resolve the alert."""
+    """Whether to retry a failed run now that etcd is healthy. Only a successful backup can resolve its alert."""
 
 
 def due_backups(
@@ -63,8 +63,8 @@ def due_backups(
 def working_copies(copies: Mapping[str, CopyMemory]) -> list[str]:
     """Return the destinations whose last backup did not fail.
 
-    When an event triggers an early backup, only these destinations are backed up. The trigger stays active until a
-    backup succeeds, so a failing destination would otherwise be retried without any backoff.
+    Most triggers for an early backup apply only to these destinations. A trigger stays active until a backup succeeds,
+    so a failing destination would otherwise be retried without any backoff.
     """
     return [name for name, copy in copies.items() if not copy.failures]
 
@@ -103,8 +103,7 @@ def _earliest_retry(
     promised: Promised, name: str, copy: CopyMemory, now: datetime, *, is_fresh: bool
 ) -> datetime | None:
     """Return the earliest time at which a failed backup may be retried. The backoff prevents a persistent fault from
-    putting a constant load on etcd. Return None if the failed attempts did not read a snapshot from etcd, in which case
-    no backoff is needed.
+    putting a constant load on etcd. Return None if this backoff does not apply (see `CopyMemory.wasted_since`).
 
     The delay is proportional to how long the fault has lasted, so it grows regardless of the timer frequency or the
     duration of an attempt. A retry is never delayed beyond the next regular backup, which reads the cluster anyway.

@@ -22,8 +22,8 @@ _OUTAGES = ABSENCES | {"alarm-nospace", "alarm-corrupt"}
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EtcdHealth:
-    """The result of the last etcd health check. `problems` have an open alert, while `pending` problems have not yet
-    lasted long enough to trigger one.
+    """The result of the last etcd health check. `problems` call for an alert, while `pending` problems do not, usually
+    because they are too recent.
     """
 
     checked: datetime

@@ -195,7 +195,7 @@ class ExtraBackups:
         return self.is_archiving and all(is_early)
 
     def _ask_copies(self) -> Mapping[str, list[ExtraBackup] | errors.BackstayError]:
-        """Return the extra (unscheduled) backups that each destination received in the last 24 hours. Also record the
+        """Return each destination's recent extra (unscheduled) backups, going back at most 24 hours. Also record the
         pending deletions whose data these backups have already saved.
         """
         assert self.watch.inventory is not None

@@ -67,8 +67,7 @@ class CopyMemory:
     """Whether the last restore test on this host failed."""
     wasted_since: datetime | None = None
     """The start of the current series of wasted backup attempts. An attempt is wasted if it is killed, or if it fails
-    after reading the cluster. Attempts with an unreachable destination do not count, because they do not take a
-    snapshot.
+    after reading the cluster. Attempts that fail without taking a snapshot normally do not count.
     """
 
     @property
@@ -151,8 +150,8 @@ class CopyMemory:
         return replace(self, runs=(*good, *failed), problem=problem, seen=seen, wasted_since=wasted_since)
 
     def after_killed_run(self, began: datetime, problem: str) -> CopyMemory:
-        """Return the state updated to record a run that was killed. Later runs are not delayed (backed off) after the
-        first killed run, because the host may simply have rebooted.
+        """Return the state updated to record a run that was killed. The first killed run does not normally delay later
+        runs, because the host may simply have rebooted.
         """
         if began == self.wasted_since or any(run.started >= began for run in self.runs):
             # Nothing to record: either the run saved its own result, or it has already been recorded as killed.
@@ -175,14 +174,14 @@ class RunMemory:
     """When a scheduled run first noticed that a static pod manifest was missing."""
     maintainer_wasted_since: datetime | None = None
     """The start of the current series of failed maintenance runs. A run counts as failed if it was killed or its
-    restore test was unsuccessful.
+    restore test found a fault.
     """
     maintainer_began: datetime | None = None
     """The start time of the last maintenance run."""
     unfinished_drill: datetime | None = None
     """The start time of a restore test that the agent began but did not finish."""
     last_retest: datetime | None = None
-    """The last time at which a backup was taken only in order to resolve an alert."""
+    """The last time at which a backup was attempted in order to resolve an alert."""
 
     @property
     def newest_backup(self) -> datetime | None:
@@ -241,8 +240,8 @@ class RunJournal:
     def lock(self, *, is_maintainer: bool = False, waits: bool = False) -> Iterator[None]:
         """Hold the run lock for the duration of the `with` block.
 
-        Raises `RunAtWork` if another process holds the lock and `waits` is false. If the disk is full or read-only, the
-        block runs without the lock.
+        Raises `RunAtWork` if another process holds the lock and `waits` is false. If the lock file cannot be opened,
+        the block runs without the lock.
         """
         descriptor = self._lock(self._paths.lock(is_maintainer=is_maintainer), waits=waits)
         try:
@@ -253,7 +252,7 @@ class RunJournal:
 
     @contextlib.contextmanager
     def lock_service(self, configuration: Path, *, is_maintainer: bool = False) -> Iterator[None]:
-        """Hold the lock that allows only one long-running backup service per `configuration` file.
+        """Hold the lock that allows only one service per cluster, role and `configuration` file.
 
         Raises `RunAtWork` if another service holds it. The lock is per file because another configuration may back up
         the same cluster to different destinations.

@@ -119,8 +119,8 @@ class KeyCustody:
                     self._path_of(file).unlink()
 
     def summary(self, now: datetime) -> object:
-        """Return a summary of the tracked private keys for detecting changes. It changes whenever their state changes
-        in a way that could affect a cluster's status.
+        """Return a summary of the tracked private keys for detecting changes. It covers their paths, warnings, expired
+        grace periods and tested copies.
         """
         return [(file.path, file.is_reported, now >= file.due) for file in self.files()], sorted(self.tested())
 

@@ -68,7 +68,7 @@ def is_news(entry: Entry, recorded: Entry) -> bool:
     """Check whether the status `entry` should be written to the audit log. `recorded` is the last entry that was
     written.
 
-    A changed status is always written, and an unchanged status once a day. During an outage, or while a problem has a
+    Most changes are written at once, and an unchanged status once a day. During an outage, or while a problem has a
     recorded cause, the status is written more often so that other hosts do not treat it as expired.
     """
     assert entry.promise is not None

@@ -1,8 +1,8 @@
-"""Prometheus gauges, computed from persisted state so that they do not depend on which process exports them (see
+"""Prometheus gauges, mostly computed from persisted state so that they do not depend on which process exports them (see
 docs/reference/metrics.md).
 
 Many values are timestamps. Queries subtract them from the current time, so ages keep increasing even if backstay has
-stopped. Success metrics are derived only from successful runs and are not affected by failures.
+stopped. Success metrics are derived only from successful runs, so a failed run does not affect them.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Set
@@ -284,7 +284,7 @@ def silence_samples(cluster: str, silence: Silence | None) -> list[Sample]:
 
 
 def status_samples(status: ClusterStatus) -> Iterator[Sample]:
-    """Return the samples that can be derived from the repositories alone, for a host that only monitors them."""
+    """Return the samples for the cluster's `status`, as exported by a host that only monitors the backups."""
     return (replace(sample, config=status.config) for sample in _status_samples(status))
 
 

@@ -1,6 +1,6 @@
 """A cluster's backup objectives and intervals: the settings of its tier, and how often its backups are verified.
 
-All intervals can be shortened for a demo.
+Most intervals can be shortened in a demo.
 """
 
 from collections.abc import Mapping
@@ -26,7 +26,7 @@ PROBLEM_RECHECK_INTERVAL = timedelta(minutes=10)
 
 
 def report_lifetime(rpo: timedelta) -> timedelta:
-    """Return how long the problems logged by another host remain valid. An active host refreshes them before they expire."""
+    """Return how long problems logged by another host remain valid. Active hosts refresh most of them before they expire."""
     return min(rpo, timedelta(days=1)) + 2 * PROBLEM_RECHECK_INTERVAL
 
 
@@ -34,8 +34,8 @@ def report_lifetime(rpo: timedelta) -> timedelta:
 class Promised:
     """The backup objectives and intervals of one cluster.
 
-    `check_every` is how often backups are verified and expired ones are marked for deletion. `catch_up` is the maximum
-    delay before a failed destination is retried while the others are up to date. `rebuild_every` is how often the
+    `check_every` is how often backups are verified and expired ones are marked for deletion. `catch_up` normally limits
+    the delay before a failed destination is retried while another is up to date. `rebuild_every` is how often the
     newest backup is rebuilt to measure the RTO. `verified_within` is the maximum time for which a backup may go
     unverified.
     """

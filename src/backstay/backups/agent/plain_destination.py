@@ -1,8 +1,8 @@
 """A backup destination that stores plain files in the format of `snapshot rotate`: timestamped, compressed and
 encrypted, each with a `.json` metadata file.
 
-The files can be restored using only age, zstd and etcdutl. Backups are deleted after the tier's retention period, but
-the last valid backup is always kept. Several clusters can share a location because the metadata identifies each
+Restoring the files needs only age (or gpg), zstd and etcdutl. Backups are deleted after the tier's retention period,
+but the last valid backup is always kept. Several clusters can share a location because the metadata identifies each
 backup's cluster.
 """
 
@@ -189,7 +189,7 @@ class OpenPlainCopy:
         return (*self._former_breaks(), *own)
 
     def released(self) -> Collection[str]:
-        """Return the names of the backups that the operator has released from a retention hold."""
+        """Return the names of the backups whose data the operator no longer needs."""
         return PlainLedger(self._destination, self._cluster).accepted()
 
     def check_and_mark(self, now: datetime, last: datetime | None) -> CheckResult:

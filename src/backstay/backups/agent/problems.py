@@ -23,8 +23,8 @@ class Problem:
     remedy: str = ""
     copy: str = ""
     suspected: str = ""
-    """For a suspected data loss, the name of the backup that was protected from deletion (put on hold). Each such
-    backup is treated as a separate problem, which triggers only one alert.
+    """For a suspected data loss, the name of the backup that was protected from deletion (put on hold). Unless `event`
+    is set, each such backup is a separate problem with only one alert.
     """
     event: str = ""
     """The name of the event that caused the problem. Problems that the same event causes at several destinations are

@@ -28,8 +28,8 @@ from backstay.repository.record.entries import OK, WRITTEN_OFF, Entry, Kind, Pro
 from backstay.repository.record.segments import Record
 
 _ONE_EVENT = timedelta(hours=1)
-"""Audit log entries from different repositories and hosts that are this close in time are treated as one event: the
-same history break (evidence of data loss) or the same recovery.
+"""Audit log entries from different repositories and hosts that are this close in time may be treated as one event: the
+same history break (evidence of data loss) or recovery.
 """
 _SAME_RUN = timedelta(hours=1)
 """The maximum time between a new repository's first backup and the audit log entry that adds the repository to the
@@ -71,8 +71,8 @@ class EventKind(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Event:
-    """An event in the audit report. `count` is the number of backup attempts or restore tests, and `results` contains
-    their result codes.
+    """An event in the audit report. `count` is normally the number of attempts or tests, and `results` contains their
+    result codes.
     """
 
     kind: EventKind
@@ -314,7 +314,7 @@ def _gaps_by_failures(name: str, entries: Sequence[Entry], now: datetime) -> Ite
 
 
 def _overlap(span: Span, other: Span) -> float:
-    """Return the fraction of `span` that overlaps `other`. The result is rounded because backups from the same run can
+    """Return the fraction of `span` in `other` (negative if disjoint), rounded because backups from the same run can
     differ by a few seconds.
     """
     return round((min(span.end, other.end) - max(span.begin, other.begin)) / (span.end - span.begin), 2)
@@ -398,8 +398,8 @@ def _write_offs(entries: Sequence[Entry]) -> Iterator[Event]:
 def _is_same_event(group: Sequence[Entry], entry: Entry) -> bool:
     """Check whether the audit log entry `entry` describes the same history break or recovery as the entries in `group`.
 
-    One recovery produces several entries. `recover` logs its duration, and each host then logs the recovery ID with its
-    next backup.
+    One recovery produces several entries. `recover` logs its duration, and the next backup to each repository logs its
+    ID.
     """
     first = group[0]
     if entry.result != first.result:

@@ -135,9 +135,7 @@ class RepositoryCopy:
     documents: Documents | None = None
     """A cache of the manifests and notes read during this run. Each step lists them again but downloads only the new ones."""
     expects_drill: bool = False
-    """Whether the new backup will get a restore test after the verification phase. If so, the verification phase skips
-    that backup.
-    """
+    """Whether a restore test of the new backup is expected after the verification phase. If so, that phase skips the backup."""
     previous_policy: Callable[[WriterState], PreviousPolicy | None] = lambda _: None
     """A callback that returns the retention policy used in this host's last check, or None if there was no previous check."""
     opened_for_changes: Callable[[], AbstractContextManager[Repository]] | None = None
@@ -196,7 +194,7 @@ class OpenRepositoryCopy:
         return (*findings, *unheld_findings(self._ledger, self._state.last_backups(copy.cluster), copy.name))
 
     def released(self) -> Collection[str]:
-        """Return the IDs of the backups that the operator has released from a retention hold."""
+        """Return the IDs of the backups whose data the operator no longer needs."""
         return released_backups(self._repository)
 
     def key_counts(self, since: datetime) -> list[KeyCount]:
@@ -204,8 +202,8 @@ class OpenRepositoryCopy:
         return list(self._ledger.counts_since(since))
 
     def extra_backups(self, since: datetime) -> list[ExtraBackup]:
-        """Return the extra backups that were taken at or after `since`, oldest first. Only this host's backup lineage
-        (its chain of backups) is included.
+        """Return the extra backups that were taken at or after `since`, oldest first. They are limited to this host's
+        lineage (chain of backups), if any.
 
         The backups are looked up in the audit log, which lists their revisions without requiring a decryption key.
         """
@@ -225,7 +223,7 @@ class OpenRepositoryCopy:
         ]
 
     def _own_label(self) -> str:
-        """Return this host's label in the repository, or an empty string if the host has no trusted signing key."""
+        """Return this host's label in the repository, or an empty string if its signing key is not listed."""
         key = outcome(self._state.signing_key)
         own = self._repository.trust.writer(key.public) if isinstance(key, SigningKey) else None
         return "" if own is None else own.label
@@ -652,8 +650,8 @@ class OpenRepositoryCopy:
 
     def _ids_held_elsewhere(self, catalogue: Catalogue) -> Collection[str] | None:
         """Return the IDs of the backups that are not waiting to be replicated, because another repository has them or
-        they do not need a replica (see `held_elsewhere`). Only these backups may be deleted. Return None if there are
-        no other repositories.
+        they do not need a replica (see `held_elsewhere`). Only these backups may be deleted. Return None if replication
+        is not required.
         """
         others = self._copy.others
         every = (*catalogue.points, *catalogue.expired, *catalogue.swept)

@@ -111,8 +111,8 @@ def latest_of(
 ) -> Latest:
     """Return the newest backup in `points` (sorted oldest first) and the latest recorded verification results.
 
-    `extra` backups are ignored so that they do not hide missed scheduled backups or make other destinations appear to
-    lag. `corrupt` backups are not counted as newest or as verified.
+    `extra` backups never count as newest, because they could hide missed scheduled backups or make other destinations
+    appear to lag. Neither do `corrupt` ones, which are not `verified`.
     """
     heads = Heads.of(points)
     own = [(fact, point) for fact in facts for point in fact.points if point.lineage in heads.lineages]

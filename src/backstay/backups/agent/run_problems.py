@@ -1,7 +1,7 @@
 """Collect the problems for each alert topic. A problem is any requirement in backstay.toml that a run could not meet.
 Problems appear in `status` and the metrics, and trigger alerts.
 
-Each `of_...` function extracts the problems for one topic from a run's report or from the resulting status. It returns
+Most `of_...` functions extract the problems for one topic from a run's report or from the resulting status. Some return
 None if the run has no new information on that topic. A finding's `Route` determines which alert reports it.
 """
 
@@ -52,7 +52,7 @@ INTERRUPTED = errors.Interrupted.kind.code
 """The problem code for a run that was interrupted during maintenance."""
 _ALERT_OF = {CHECKS: Alert.CHECKS, MAINTENANCE: Alert.CHECKS, PROMISES: Alert.PROMISES, RETENTION: Alert.RETENTION}
 """Maps alert topics to the kind of findings that they report. These alerts are updated only after a backup or
-verification, so the general status alert reports any such findings that appear in between.
+verification, so the general status alert can report such findings if they appear in between.
 """
 
 
@@ -171,8 +171,8 @@ def of_error(problem: errors.BackstayError) -> ProblemSet:
 
 
 def of_failed_run(finding: Finding, copies: Iterable[str]) -> ProblemSet:
-    """Return the problem to alert on when a run fails before it can check the backup destinations. `copies` contains
-    the names of those destinations.
+    """Return the problem to alert on when a run fails without reporting its results. `copies` contains the names of the
+    backup destinations.
     """
     return ProblemSet.of([Problem(code=finding.code, evidence=finding.evidence, remedy=finding.remedy)], copies)
 
@@ -227,7 +227,7 @@ def of_verdict(status: ClusterStatus, open_topics: Collection[Topic], reported: 
 
 def of_unsaved_changes(status: ClusterStatus) -> ProblemSet | None:
     """Return the problem to alert on if etcd has changes that have not been archived to any repository. Taking a backup
-    does not resolve this alert. It is resolved only when archiving resumes.
+    does not resolve this alert. It is resolved when archiving resumes.
     """
     for finding in status.findings:
         if finding.code == CHANGES_UNSAVED.code:

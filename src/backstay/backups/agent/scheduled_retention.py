@@ -1,4 +1,4 @@
-"""Apply the retention policy during scheduled runs. A host that takes backups marks the expired ones for deletion. A
+"""Apply the retention policy during scheduled runs. A backup host normally marks the expired backups for deletion. A
 maintenance host merges data files and prunes the marked backups.
 
 If a retention plan looks like a mistake, safety checks block it and a finding asks the operator to review it. A plan is
@@ -39,7 +39,7 @@ HEAD_LEVEL = "intact"
 private key, so it cannot always reach a higher verification level.
 """
 _BUSY = (errors.LeaseHeld, errors.RetentionChanged)
-"""Errors that indicate that another host is applying retention concurrently. The next run retries."""
+"""Errors that indicate that another process is changing the repository. The next run retries."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,7 +166,7 @@ def sweep(
     copied: Collection[str] | None = None,
     confirmed: Collection[str] = (),
 ) -> RetentionResult:
-    """Delete the backups that have been marked for deletion for long enough. Any backup host can mark a backup, so the
+    """Delete the backups that have been marked for deletion for long enough. Another host may have marked them, so the
     retention `policy` is checked again before deleting.
     """
     try:

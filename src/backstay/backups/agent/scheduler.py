@@ -2,7 +2,7 @@
 required.
 
 1. Determine which destinations are due. A destination with no local history is queried for its newest backup.
-2. Contact those destinations. If none needs a backup or none responds, the cluster is not read.
+2. Normally, contact them and skip reading the cluster if none needs a backup or none responds.
 3. If other hosts also back up the cluster, claim the backup or leave it to one of them.
 4. Read the source once, and close the connection before uploading anything.
 5. Write a backup to each destination independently.
@@ -316,11 +316,10 @@ class Agent[Source]:
         return {name: memory.of(name) for name in self._copies}
 
     def _ask_due_copies(self, plan: AgentPlan) -> tuple[AgentPlan, dict[str, CopyOutcome]]:
-        """Query each due destination for its newest backup, to find out whether another host has already taken the
-        backup.
+        """Query each due destination for its newest backup, to find out whether another host has already taken it.
 
         Return the plan without the backups that this host no longer needs to take, and a failed outcome for each
-        destination that did not respond.
+        remaining destination that did not respond.
         """
         answers = self._workers.work(
             {name: self._newest_job(name, plan.now) for name in plan.due}, self._promised.reach.total_seconds()

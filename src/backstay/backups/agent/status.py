@@ -1,9 +1,9 @@
 """Assess the health of a cluster's backups. `judge` derives findings from the cluster's objectives, repositories and
 audit log, without performing I/O.
 
-A finding is a problem if a requirement in backstay.toml is not met, and a note otherwise. `status`, `doctor`, `report`,
-the console, the metrics and the alerts all display this assessment instead of making their own. A verification level is
-always reported with its date and the software used.
+A finding is a problem if it is a warning or an error, such as an unmet requirement in backstay.toml, and a note
+otherwise. `status`, `doctor`, `report`, the console, the metrics and the alerts all use this assessment. A verification
+level is recorded with its date and the software used.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -124,8 +124,8 @@ class ClusterStatus:
     assessed: str = ""
     """A sentence that describes the assessment of the last backup, or empty if there is no backup."""
     etcd: EtcdHealth | None = None
-    """The health of the cluster's etcd. It is None if no information is available: this host does not monitor that
-    etcd, and no host has logged an outage.
+    """The health of the cluster's etcd. It is None if, for example, this host does not monitor that etcd and no host
+    has logged a current outage.
     """
     has_alert: bool | None = None
     """Whether alerting is configured for this cluster, or None without a configuration file."""
@@ -414,7 +414,7 @@ def _retirement(entries: Sequence[Entry], newest: datetime | None) -> Entry | No
 
 def _unread_findings(copies: Sequence[CopyStatus], entries: Sequence[Entry]) -> dict[Finding, Cause]:
     """Return the problems that the last scheduled run logged for repositories that the backup policy requires but this
-    command did not read. This happens, for example, if the user specified only one repository.
+    command may not have read. For example, the user may have specified only one repository.
     """
     last = next((entry for entry in reversed(entries) if entry.promise is not None), None)
     if last is None or last.promise is None or len(last.promise.repositories) < ENOUGH_COPIES:

@@ -30,8 +30,8 @@ class FailedAttempts:
 
 @dataclass(frozen=True, slots=True)
 class HostState:
-    """State that is known only to this host and is not stored in any repository, such as the `problems` from its runs
-    and the files missing from its backups (`lacking`).
+    """State that is read from this host rather than from a repository, such as the `problems` from its runs and the
+    files missing from its backups (`lacking`).
     """
 
     problems: tuple[Problem, ...] = ()
@@ -65,7 +65,7 @@ class Cause(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class CopyStatus:
-    """The status of one destination, or the error if it could not be read. `location` is taken from the configuration."""
+    """The status of one destination, or the error if it could not be read. `location` is as the user specified it."""
 
     name: str
     form: str

@@ -95,7 +95,7 @@ def has_outage(status: ClusterStatus) -> bool:
 
 
 def overall_summary(status: ClusterStatus) -> str:
-    """Summarise the most urgent backup problem and any etcd or alerting problems. Returns an empty string if there are none."""
+    """Summarise the backup status and any etcd or alerting problems. Returns an empty string if the cluster is OK."""
     return "; ".join(filter(None, (summary(status), beside_backups(status))))
 
 

@@ -1,12 +1,12 @@
 """Archive etcd's changes during each timer run if `keep_changes` is set (decision 0101).
 
-* `catch_up` stores the changes since the last run as one batch per repository, unless another host is archiving.
+* `catch_up` stores the changes since the last run in each repository, unless another host is archiving.
 * `restart` takes an extra backup if archiving cannot continue without one, at most a few times a day.
 * `save_history` saves all revisions before a compaction, using an extra backup if this host cannot archive them.
 * `meanwhile` keeps archiving while a long backup or restore test prevents the timer from starting another run.
 
 This feature is on by default, so it must not interfere with backups. A failure is therefore only recorded in the
-repository's archive report, which `status` shows. If it persists for an hour, `unsaved_changes` reports it as a
+repository's archive report, which `status` shows. If all repositories fail for an hour, `unsaved_changes` reports a
 problem.
 """
 
@@ -60,8 +60,8 @@ EVERY_SECONDS = 90.0
 """The interval between archive batches during a long-running backup or restore test."""
 _READING_SECONDS = 15.0
 _MOST_READINGS = 4
-"""The maximum number of read passes per run, all of which share one snapshot. Any remaining backlog is left to the next
-run because a backup may be waiting.
+"""The maximum number of read passes per catch-up, which can share one snapshot. Any remaining backlog is left for later
+because a backup may be waiting.
 """
 _WAIT_SECONDS = 30.0
 _WAITING_SECONDS = 0.5
@@ -126,8 +126,8 @@ class TimerArchive:
         """Save every revision that etcd currently has. Return the repositories that are still missing revisions, with
         the reason for each.
 
-        If this host cannot continue a repository's change archive, it takes an extra backup there instead. After a
-        compaction, the next run would have to take that backup anyway.
+        If this host cannot continue a repository's change archive, it normally takes an extra backup there. After a
+        compaction, the next run would have to take one anyway.
         """
         reports = self.catch_up(waits=True)
         reasons = {name: report.paused for name, report in reports.items() if report.paused}
@@ -168,7 +168,7 @@ class TimerArchive:
         """Take one extra backup to restart archiving in the named repositories where it has stopped. Returns the
         outcomes of the backups that were stored.
 
-        No backup is taken if the daily limit has been reached or another host is already taking one.
+        No backup is taken if the daily limit has been reached or another host has just started one.
         """
         now = self.clock.now()
         tried = [time for report in self._reports().values() for time in report.restarts]

@@ -56,7 +56,7 @@ class _Shared:
 
 class Turns:
     """Coordination of which host takes each backup during one scheduled run. Backups to the destinations in `failing`
-    are never left to another host, so that this host can detect when those destinations work again.
+    are not normally left to another host, so that this host can detect when they work again.
     """
 
     def __init__(
@@ -121,8 +121,8 @@ class Turns:
         return frozenset(alert for other in living for alert in other.alerts)
 
     def silent_hosts(self, now: datetime) -> list[Heartbeat] | None:
-        """Return the last heartbeat of each host whose next heartbeat is overdue (see `_longest_silence`), or None if
-        this run does not have enough information to decide.
+        """Return the last heartbeat of each host that is considered missing (see `_longest_silence`), or None if this
+        run does not have enough information to decide.
         """
         own = [shared.own.time for shared in self._shared.values() if shared.own is not None]
         if not own:

@@ -31,8 +31,8 @@ def last_success(report: ArchiveReport) -> datetime | None:
 
 
 def is_behind(reports: Mapping[str, ArchiveReport], now: datetime) -> bool:
-    """Check whether this host has gone too long without archiving successfully. Another host may have archived the
-    changes, but finding that out requires reading the repositories.
+    """Check whether this host has not seen archiving succeed for too long. Another host may have archived the changes,
+    but finding that out requires reading the repositories.
     """
     successes = filter(None, map(last_success, reports.values()))
     return bool(reports) and not any(now - time < LONGEST_PAUSE for time in successes)

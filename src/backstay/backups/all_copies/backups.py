@@ -59,7 +59,7 @@ class BackupCopy:
 
     @property
     def is_good(self) -> bool:
-        """Whether this is a valid, current, regular backup that will be kept for the full retention period."""
+        """Whether this is a valid, current, regular backup that is neither deleted nor marked for deletion."""
         return self.state is State.KEPT and not (self.has_failed or self.is_extra or self.assessment.is_stale)
 
 
@@ -94,7 +94,7 @@ def match_copies(places: Sequence[Sequence[BackupCopy]]) -> list[Backup]:
     """Group the copies from all destinations into backups, oldest first. Repositories must be listed before plain-file
     destinations.
 
-    The first destination's order is preserved even if its timestamps are out of order, because a clock may have been
+    Within each deletion state, the first destination's order overrides the timestamps, because a clock may have been
     set back.
     """
     matched: dict[tuple[str, datetime, int], list[BackupCopy]] = {}
@@ -157,7 +157,7 @@ def named_backups(backups: Sequence[Backup], word: str, now: datetime) -> list[B
     """Return the backups that match `word`, which the user can give as an ID, a tag, a time, `latest` or `latest~N`. A
     time must match a backup; there is no fallback to the nearest one.
 
-    An ID still matches after the backup has been deleted from one destination, and then selects its copies at the other
+    An ID may still match after the backup has been deleted from one destination, and then selects its copies at other
     destinations.
     """
     if with_id := [backup for backup in backups if backup.has_id(word)]:

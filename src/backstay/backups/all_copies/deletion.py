@@ -132,7 +132,7 @@ def is_later(copy: BackupCopy, other: BackupCopy) -> bool:
 def _remainders(
     place: Place, copies: Sequence[BackupCopy], staying: Sequence[BackupCopy], now: datetime
 ) -> Iterator[Remainder]:
-    """Yield every place where the deleted backups' data may remain. This works without a decryption key, so it cannot
+    """Yield the places where the deleted backups' data may remain. This works without a decryption key, so it cannot
     determine which backups contain a particular value.
     """
     cluster = copies[0].cluster

@@ -33,8 +33,8 @@ class ArchivedChanges(NamedTuple):
 
 
 class Place(Protocol):
-    """An open destination. It only reads and writes data; the deletion rules are in the `deletion` module. All methods
-    propagate storage errors.
+    """An open destination. It only reads and writes data; the deletion rules are in the `deletion` module. Most storage
+    errors are propagated.
     """
 
     @property
@@ -77,7 +77,7 @@ class Place(Protocol):
         """Return the IDs of the backups that precede an apparent data loss but have no retention hold."""
 
     def locked_until(self, copy: BackupCopy) -> datetime | None:
-        """Return the expiry time of the backup's storage lock, or None if it is not locked."""
+        """Return the expiry time of the backup's storage lock, or None if none is known."""
 
     def is_intact(self, copy: BackupCopy, progress: Progress) -> bool:
         """Read the whole backup and check whether its checksums match."""
@@ -102,15 +102,15 @@ class Place(Protocol):
         """Check whether this host's scheduled runs prune the backups that are marked for deletion."""
 
     def mark(self, copies: Sequence[BackupCopy]) -> datetime:
-        """Mark the backups in `copies` for deletion, unless they are already marked. Return the earliest time at which
-        the grace period of one of them ends, after which it can be deleted.
+        """Mark the backups in `copies` for deletion, unless they were already marked manually. Return the earliest time
+        at which one of their grace periods ends, after which that backup can be deleted.
 
         This host also records that the deletion is intentional, so that it does not warn about it later.
         """
 
     def recallable(self) -> Collection[str]:
-        """Return the IDs of the backups that are marked for deletion but can still be kept by calling `unmark`. This
-        includes backups that other hosts have marked.
+        """Return the IDs of the backups whose data or revision history is marked for deletion, by any host, but can
+        still be kept by calling `unmark`.
         """
 
     def unmark(self, copies: Sequence[BackupCopy], reason: str) -> None:

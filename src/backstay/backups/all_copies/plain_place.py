@@ -55,8 +55,8 @@ class PlainPlace:
         return LastBackups(self.state_directory, cluster, self.destination.store.location, LocalDisk())
 
     def require_present(self, clusters: Iterable[str]) -> None:
-        """Raise `StorageAbsent` if the backup files of `clusters` have disappeared. The files cannot be assumed to be
-        deleted, because the disk or network share may just not be mounted.
+        """Raise `StorageAbsent` if the destination is empty but used to contain backups of `clusters`. They may not
+        have been deleted, because the disk or network share may just not be mounted.
         """
         store = self.destination.store
         names = [blob.name for blob in store.list(PREFIX)]

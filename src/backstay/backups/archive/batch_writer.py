@@ -149,8 +149,8 @@ class Cutter:
         `tail` has not reached that backup's revision yet, it is returned unchanged.
 
         Changes that are newer than the backup are normally rewritten as the first batches after it. This is not
-        possible if some of them are missing from the local spool, or if they use an encryption key that the backup does
-        not list. They are then read from etcd and checked again.
+        possible if some are missing from the local spool, or if they use an encryption key that the backup no longer
+        lists. They are then read from etcd and checked again.
 
         Raises `OtherHistoryError` if the spooled changes contradict the backup.
         """
@@ -190,8 +190,8 @@ class Cutter:
         self._sender.wake()
 
     def _replace_outdated(self, tail: Tail | None) -> None:
-        """Rewrite each pending batch that uses outdated keys or follows a rewritten batch. The old batches are removed
-        only after all replacements have been written.
+        """Rewrite each intact pending batch that uses outdated keys or follows a rewritten batch. The old batches are
+        removed only after all replacements are written.
         """
         sealing, trust = self._sealing()
         self._spool.keep_key(sealing.epoch, trust)
@@ -228,7 +228,7 @@ class Cutter:
     def _moved(self, entries: Iterable[Entry], old: Root, root: Root) -> Tail | None:
         """Copy the records that are newer than the backup `root` from the spooled batches `entries` into a new tail,
         and return that tail. The batches are read one at a time. Return None if a record uses an encryption key that
-        the backup does not list.
+        `root` no longer lists.
         """
         at = root.end.revision
         new = Tail(root, root.end, at)
@@ -281,7 +281,7 @@ class Cutter:
         """Clean up the local spool now that archiving continues from the backup `root`.
 
         This removes the state files of older backups, and the archive batches that are based on other backups. Batches
-        that have not been uploaded yet are kept.
+        that are queued for upload are kept.
         """
         old = (entry for entry in self._spool.entries() if (entry.lineage, entry.root) != (root.lineage, root.sequence))
         waiting = {entry.name for entry in self._sender.waiting()}

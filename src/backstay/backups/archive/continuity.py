@@ -1,7 +1,7 @@
 """Verify that etcd's revision history is a continuation of the change archive.
 
-Comparing revision numbers is not enough, because a restored etcd has the same address and IDs and reuses the same
-revision numbers. Each new watch therefore starts at the last known revision, which etcd must resend byte for byte.
+Comparing revision numbers is not enough, because a restored etcd has the same address and IDs and reuses revision
+numbers. Reading therefore resumes at the last known revision, which etcd must resend byte for byte.
 """
 
 from collections.abc import Sequence

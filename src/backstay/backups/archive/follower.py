@@ -42,7 +42,7 @@ _WITHOUT_SNAPSHOT = (
     errors.StorageUnreachable,
     errors.StorageAbsent,
 )
-"""Backup errors that occur before any load is put on etcd and therefore do not increase the retry backoff."""
+"""Backup errors that normally occur before any load is put on etcd and so do not increase the retry backoff."""
 
 
 class State(Enum):
@@ -174,7 +174,7 @@ class Follower:
         """Archive all changes up to now, or as many as can be read within `seconds`. No batch is written if nothing has
         changed, or if too much data is still waiting to be uploaded.
 
-        Each attempt to read the changes uses a different member. This method never takes a backup: if archiving cannot
+        A failed read is normally retried on the next member. This method never takes a backup: if archiving cannot
         continue without one, it raises `HistoryEndsError`.
         """
         self._tail = self._resume()

@@ -39,8 +39,8 @@ because etcd reads the whole backlog before it sends anything.
 
 
 class Changes(NamedTuple):
-    """The records of one or more complete revisions, in order. `seconds` contains (time in seconds, revision) pairs
-    that show when etcd was at each sampled revision, up to the last revision in `records`.
+    """The records of zero or more complete revisions, in order. `seconds` contains (time in seconds, revision) pairs
+    that show when etcd was at each sampled revision, up to the last revision read.
     """
 
     records: Sequence[StoredRecord]
@@ -86,7 +86,7 @@ class Members(Closing):
 
     def read(self, end: End, seconds: float) -> Changes | None:
         """Return the changes after the last archived revision (`end`) that arrive within `seconds`, up to a few MiB.
-        The result is None until etcd's history has been verified to continue from the archive.
+        The result is normally None until etcd's history is known to continue from the archive.
 
         Raises `HistoryEndsError` if etcd's history has diverged or `end` has been compacted, and `MemberLags` if the
         member does not send its changes in time. `EventsWrong` and client errors are propagated.
@@ -235,7 +235,7 @@ class Members(Closing):
     def _open(self, start: int, *, follows_snapshot: bool = False) -> Watch:
         """Start reading changes at revision `start`, from a snapshot if that is cheaper than a watch.
 
-        After a snapshot, the next read always uses a watch. Otherwise, a snapshot that did not help could be downloaded
+        After a snapshot ends, the next read uses a watch. Otherwise, a snapshot that did not help could be downloaded
         again and again.
         """
         self._close_watch()

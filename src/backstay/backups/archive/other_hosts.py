@@ -15,8 +15,8 @@ _NO_HASH = "0" * 64
 
 
 def last_batch_after(store: BlobStore, root: Root, known: str) -> str:
-    """Look for archive batches that are based on a newer backup than `root`. Return the name of the last such batch, or
-    an empty string if there is none.
+    """Return the name of the last archive batch that is based on a newer backup in the same lineage as `root`, or an
+    empty string if there is none.
 
     Pass the previous result as `known` so that fewer objects have to be listed. Storage errors are propagated.
     """

@@ -1,10 +1,11 @@
-"""Track the root backup, which is the backup on which this host's archive batches are based. Each backup that this host
-takes becomes the new root.
+"""Track the root backup, which is the backup on which this host's archive batches are based. This is normally the
+host's latest backup.
 
     STATE/<repository>/archive-<cluster>/root-<lineage>-<sequence>     JSON: number, revision, record hashes
 
-This file is written after each backup if the directory exists. The archiver reads it to detect a backup that another
-process has taken, and to compare the archived records with that backup. The file does not contain etcd keys or values.
+This file is normally written after a backup if the directory exists. The archiver reads it to detect a backup that
+another process has taken, and to compare the archived records with that backup. The file does not contain etcd keys or
+values.
 
 Within a lineage (a chain of backups), the root with the higher sequence number is newer. Different lineages are ordered
 by the `number` field, which increases with each new file.
@@ -73,8 +74,8 @@ def archive_directory(state: Path, cluster: str) -> Path:
 
 
 def expect_archive(state: Path, cluster: str) -> None:
-    """Create the archive directory before archiving starts. While this directory exists, each new backup is recorded as
-    a starting point for the change archive, so archiving does not need a backup of its own.
+    """Create the archive directory before archiving starts. While it exists, a new backup is normally recorded as a
+    starting point for the change archive, so archiving does not need a backup of its own.
     """
     with contextlib.suppress(OSError):
         archive_directory(state, cluster).mkdir(mode=0o700, exist_ok=True)

@@ -131,7 +131,7 @@ def timer_follower(
 
 @dataclass(frozen=True, slots=True)
 class _Backups:
-    """A helper that takes the backups that one change archive needs, and reports each of them."""
+    """A helper that takes the backups that one change archive needs."""
 
     job: ArchiveJob
     repository: Repository
@@ -148,7 +148,7 @@ class _Backups:
         (self.began if is_first and self.began else self.backed_up)(made)
 
     def make_beside(self, follower: Follower) -> None:
-        """Take a backup while `follower` keeps running. The backup incorporates the follower's archive batches."""
+        """Take a backup while `follower` keeps running. The backup normally incorporates the archive batches."""
         if follower.has_lost_batch():
             # Switch to a new daily encryption key, because the lost file may be the repository's encrypted copy of the
             # current key (a key slot). The last backup depends on that file too.

@@ -1,4 +1,4 @@
-"""The spool, a local directory that holds the archive batches written since the last backup.
+"""The spool, a local directory that holds this host's recent archive batches.
 
     STATE/<repository>/archive-<cluster>/runs/...     the batches, with the same names and contents as in the repository
     STATE/<repository>/archive-<cluster>/keys/...     copies of their key slots
@@ -6,8 +6,8 @@
     STATE/<repository>/archive-<cluster>/trust-<id>   the number of the trust document under which each key was created
 
 The next backup needs the records in these batches, but this host cannot always read them back from an encrypted
-repository, so they are kept here until that backup exists. The state directory is readable only by its owner. Once a
-key is deleted, the batches in this directory that use it can no longer be decrypted.
+repository, so the archive service keeps them until that backup exists. The state directory is readable only by its
+owner. Once a key is deleted, the batches in this directory that use it can no longer be decrypted.
 
 Batches are ordered by their metadata, never by timestamps.
 """
@@ -214,7 +214,7 @@ class Spool:
 
 
 def _in_order(entries: Iterable[Entry]) -> Iterator[Entry]:
-    """Yield the batches in chain order, starting with the batches of the oldest backup."""
+    """Yield the batches in chain order, sorted by the sequence number of their backup."""
     rest = {entry.sha256: entry for entry in sorted(entries, key=lambda entry: (entry.root, entry.start, entry.end))}
     for sha256 in list(rest):
         path = list[Entry]()

@@ -1,9 +1,9 @@
 """Supply a new backup with all key-value records since the previous backup. The records are read from the spool, the
 local directory of archive batches.
 
-The archiver (the follower) writes a batch every few seconds, so the backup waits until the batches reach the revision
-of its snapshot. If the archiver is not running or the wait times out, the backup is taken without these records and the
-batches remain in the repository.
+While the archiver (the follower) is running, it writes a batch every few seconds, so the backup waits briefly for the
+batches to reach the revision of its snapshot. If they do not, the backup is taken without these records and the batches
+remain in the repository.
 """
 
 import os

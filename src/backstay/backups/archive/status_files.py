@@ -1,5 +1,5 @@
 """Status reports for this host's change archives. There is one small file per repository. An archive service rewrites
-it every ten seconds and whenever a new problem occurs, and timer-based archiving rewrites it on each run.
+it every ten seconds and when it fails or recovers, and timer-based archiving rewrites it on each run.
 
     STATE/archives/<cluster>/<copy>     an `ArchiveReport` as JSON
 
@@ -32,7 +32,7 @@ class ArchiveReport:
     """The status of one change archive. The repository has every change up to `until`, and `waiting_bytes` of changes
     have not been uploaded yet.
 
-    `holes` counts how often archiving had to restart from a new backup. `problem` is empty if archiving is healthy.
+    `holes` is roughly how often archiving restarted from a new backup. `problem` is empty if archiving is healthy.
     """
 
     until: datetime | None = None
@@ -41,7 +41,7 @@ class ArchiveReport:
     problem: str = ""
     # The remaining fields apply only to timer-based archiving.
     paused: str = ""
-    """The reason why the last run did not archive etcd's changes. Unlike `problem`, this does not indicate a failure."""
+    """The reason why the last run did not archive etcd's changes. Unlike `problem`, this may not indicate a failure."""
     revision: int = 0
     """The newest revision that this host has archived, or 0 while another host is archiving."""
     restarts: tuple[datetime, ...] = ()
@@ -60,7 +60,7 @@ class ArchiveReport:
     saved by a backup instead.
     """
     stuck_at: int = 0
-    """The revision after which the last run failed to read etcd's changes, or 0 if it read all of them."""
+    """The revision after which reading etcd's changes got stuck, or 0 if reading is not stuck."""
 
     def is_confirmed_by(self, archived: datetime | None) -> bool:
         """Check whether the last archive batch that this host wrote is still in the repository. `archived` is the time

@@ -10,8 +10,8 @@ from backstay.repository import object_names
 from backstay.repository.lineage.commit import put_run
 
 _FEW_NAMES = 16
-"""Up to this number of objects, it is faster to request each object separately than to list the directory that holds a
-day's archive batches.
+"""The number of objects up to which separate requests are faster than a listing, if the storage can only list whole
+directories.
 """
 
 
@@ -24,8 +24,8 @@ def size_in(store: BlobStore, name: str) -> int | None:
 
 
 def sizes_in(store: BlobStore, names: Collection[str]) -> dict[str, int]:
-    """Return the sizes of the named objects, omitting objects that do not exist. The number of requests does not grow
-    with the number of older objects in the same directories.
+    """Return the sizes of the named objects, omitting objects that do not exist. Older objects in the same directories
+    do not normally increase the number of requests.
     """
     if len(names) <= _FEW_NAMES and store.features().lists_whole_folders:
         return {name: size for name in names if (size := size_in(store, name)) is not None}
@@ -46,8 +46,8 @@ def batches_from(store: BlobStore, lineage: str, root: int, number: int) -> Sequ
 
 
 def store_new(store: BlobStore, name: str, content: Content, size: int) -> int:
-    """Upload an object unless it already exists, and return its stored size. Raises `BlobNotFound` if the storage
-    dropped it.
+    """Upload an object that may already exist, and return its stored size. Raises `BlobNotFound` if the storage dropped
+    it.
 
     The size is checked because the storage may treat an upload that timed out as complete.
     """

@@ -40,8 +40,8 @@ class KeyCheck:
         """
 
     def require_named(self, records: Iterable[StoredRecord], root: Root) -> None:
-        """Check that the backup `root` lists every encryption key used by `records`. Raise `HistoryEndsError` if the
-        embedded server may have encrypted one of the records with an unlisted key.
+        """Raise `HistoryEndsError` if the embedded server appears to have encrypted one of `records` with a key that
+        the backup `root` does not list.
         """
         if root.keys is None:
             return

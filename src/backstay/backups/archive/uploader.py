@@ -1,13 +1,13 @@
 """Upload spooled archive batches to the repository in a background thread, and check that they remain there.
 
-A batch counts as uploaded once the repository has an object with its name and size. A failed upload is retried before
-moving on, so batches always arrive in chain order. The uploader checks for a new trust document before each batch and
-never uploads a batch with outdated keys; `Cutter` rewrites those batches.
+Each uploaded batch is checked by its name and size. A failed upload is normally retried before moving on, so that
+batches arrive in chain order. The uploader checks for a new trust document before each batch and never uploads a batch
+with outdated keys; `Cutter` rewrites those batches.
 
-The uploader never forks a chain. If the repository already has a different batch at the next position, all further
+The uploader avoids forking a chain. If it finds a different batch at the next position in the repository, all further
 batches for that backup are rejected and the follower restarts archiving from a new backup.
 
-Every few seconds, the repository is listed to detect spooled batches that the storage has lost or truncated, and these
+Every few seconds, the repository is checked to detect spooled batches that the storage has lost or truncated, and these
 are uploaded again.
 """
 
@@ -36,7 +36,7 @@ _FINISH_SECONDS = 10.0
 _POLL_SECONDS = 0.01
 _LISTED_AT_ONCE = 2000
 """The number of archive batches that two S3 list requests can return. With more batches than this, the check for lost
-files runs less often so that its cost stays constant.
+files runs less often to limit its cost.
 """
 _LONGEST_CHECK_PAUSE = 6
 """The maximum factor by which the interval between storage checks can grow."""
@@ -99,8 +99,8 @@ class Sender(Closing):
 
     @property
     def problem(self) -> errors.BackstayError | None:
-        """The current upload problem: either the last upload failed, or a file that was uploaded earlier is still
-        missing from the repository. None if there is no problem.
+        """The current upload problem, such as a failed upload or an uploaded file that is still missing from the
+        repository. None if there is no problem.
         """
         return self._problem or next(iter(self._lost.values()), None)
 
@@ -109,8 +109,8 @@ class Sender(Closing):
         self._wake.set()
 
     def finish(self) -> None:
-        """Wait a few seconds for the pending batches to be uploaded. If an upload fails, the remaining batches are left
-        for the next process.
+        """Wait a few seconds for the pending batches to be uploaded. If an upload fails, the remaining batches stay in
+        the spool.
         """
         self.wake()
         for _ in range(int(_FINISH_SECONDS / _POLL_SECONDS)):
@@ -137,8 +137,8 @@ class Sender(Closing):
         return (lineage, root) in self._refused
 
     def check_chain(self, lineage: str, root: int, length: int, last: str) -> None:
-        """Compare this host's chain of archive batches for a backup with the chain in the repository. If they have
-        diverged, stop uploading batches for that backup.
+        """Stop uploading a backup's archive batches if the repository has a different batch at or after the end of this
+        host's chain.
 
         The local chain has `length` batches, and `last` is the SHA-256 of the last one. Storage errors are propagated.
         """

@@ -2,7 +2,7 @@
 
 Once a watch has caught up, etcd sends it each revision before acknowledging the write, so a compaction cannot overtake
 it (decision 0090). When the buffer is full, the thread blocks and HTTP/2 flow control applies backpressure to etcd, so
-a backlog of any size needs only a few MiB of memory.
+a long backlog does not have to fit in memory.
 """
 
 import threading

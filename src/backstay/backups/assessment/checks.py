@@ -95,8 +95,8 @@ def changed_keys(settings: BackupSettings, kinds: Sequence[str]) -> list[str]:
 
 
 def has_better_files(settings: BackupSettings) -> bool:
-    """Check whether a new backup would have more complete control-plane files than this host's last backup. This is the
-    case if a key file is new or has changed, a static pod manifest is new, or a missing file has reappeared.
+    """Check whether a new backup may have better control-plane files than this host's last backup. This is the case if
+    a key file is new or has changed, a static pod manifest is new, or a file is no longer reported as lost.
     """
     last = read_report(settings.report_file) if settings.report_file else None
     if last is None or (companions := settings.read_companions()[0]) is None:

@@ -68,7 +68,7 @@ def _is_essential(path: str, file: UsableFile) -> bool:
 def _is_lost_on_host(path: str, file: UsableFile, host: HostFiles) -> bool:
     """Check whether a file that is absent from the backup has really been lost, meaning that it is also missing or
     unusable on the host. An intact file may have been omitted only because a flag or the `companions` setting changed.
-    A missing certificate or public key does not count as lost.
+    A missing `.crt` or `.pub` file does not count as lost.
     """
     try:
         return not is_usable(path, file.kind, host.read_bytes(path))

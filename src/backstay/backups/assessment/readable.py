@@ -1,7 +1,7 @@
 """Check whether the encryption keys stored in a backup can decrypt its values.
 
-If the API server runs on this host, the keys must be in the EncryptionConfiguration that its flag specifies, because a
-rebuilt machine starts the API server with that file. If the API server runs on another host, any copy of its
+If the backup includes the files of this host's API server, that server's keys must be in the EncryptionConfiguration
+that its flag specifies, because a rebuilt machine starts the API server with that file. Otherwise, any
 EncryptionConfiguration in the backup is accepted.
 """
 

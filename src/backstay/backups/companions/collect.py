@@ -60,8 +60,8 @@ def collect_available(
 def survey(root: Path, wanted: Sequence[str], found: EtcdHost) -> tuple[dict[str, str], tuple[Finding, ...]]:
     """Return the kind of each control-plane file by path, and findings for missing files.
 
-    The files are not read, so no special privileges are needed. If access to a location is denied, no findings are
-    returned.
+    Only configuration is read, and no special privileges are needed. If access to a location is denied, there are no
+    findings.
     """
     finder = _Finder(root, found)
     finder.add_available(wanted)
@@ -81,7 +81,7 @@ class _Finder:
         self.files = HostFiles(root)
         self.kinds: dict[str, str] = {}
         self.named: set[str] = set()
-        """The paths that a flag or setting refers to explicitly, including the targets of symbolic links."""
+        """The required paths that a flag or setting refers to, including the targets of symbolic links."""
         self.is_forbidden = False
         self._found = found
         self._problems: list[Finding] = []

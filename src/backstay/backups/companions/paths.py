@@ -1,7 +1,7 @@
 """The file layouts for `--with-companions`, which define what a restore of each distribution needs in addition to
 etcd's data.
 
-This module is kept minimal because every command that reads backstay.toml imports it. The `places` module locates the
+This module is kept minimal because any command that reads backstay.toml may import it. The `places` module locates the
 files on a host.
 """
 
@@ -41,10 +41,10 @@ class UsableFile(NamedTuple):
 
 
 class CompanionLayout(NamedTuple):
-    """The control-plane file layout of one distribution. `needed` lists the kinds of file that every restore requires.
+    """The control-plane file layout of one distribution. `needed` lists the kinds of file that most restores require.
 
-    `mounts` maps the paths that a pod must mount to their hostPath volume types. `data_dir` is the distribution's
-    default --data-dir, and `authority` is the path of etcd's CA certificate relative to that directory.
+    `mounts` maps the paths that a pod must mount to their hostPath volume types. `data_dir` is the default data
+    directory. Another one is found by removing the suffix `authority` from the path of etcd's CA certificate.
     """
 
     needed: tuple[str, ...]

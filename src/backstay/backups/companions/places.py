@@ -52,8 +52,8 @@ _ENCRYPTION_SETTING = re.compile(
     r"""^[^#\n]*?encryption[-_]provider[-_]config["']?(?:=|:?\s+)["']?(/[^\s"',\]}]+)""", re.MULTILINE
 )
 _FILE_FLAG = re.compile(r"(?!log-|encryption-(?!provider)).*(?:file|config|-key|-certificate|-authority)")
-"""Matches the flags whose value is a file to back up. The encryption key of `backstay serve` is excluded so that
-backups never contain it.
+"""Matches the flags whose value is a file to back up. The encryption key of `backstay serve` is excluded to keep it out
+of backups.
 """
 _PATH = re.compile(r"/|\./|(?:etc|var|opt|srv)/")
 _DIRECTORY_FIELD = "staticManifestsDir"
@@ -309,7 +309,7 @@ def _has_only_settings(files: HostFiles, directory: str) -> bool:
 
 
 def file_flags(words: Sequence[str]) -> Iterator[tuple[str, str]]:
-    """Yield (flag, path) for each flag that refers to a file. As in Kubernetes components, `_` is treated as `-`, and
+    """Yield (flag, path) for the recognised file flags. As in Kubernetes components, `_` is treated as `-`, and
     relative paths are resolved from the root directory.
     """
     values: dict[str, list[str]] = {}

@@ -2,7 +2,7 @@
 
 A verified backup restores etcd's data, but a cluster also needs a private key for the backup, the keys that encrypt its
 values, the control plane's certificates and tokens, a second repository and the right etcd version. Each missing item
-is reported as a finding. The backup's contents cannot be checked without a private key.
+is reported as a finding. Encrypted contents cannot be checked without a private key.
 """
 
 from collections.abc import Mapping, Sequence

@@ -7,8 +7,8 @@ no private key is needed.
 Maintenance runs only on the source. The manifests that record its changes are copied too, so pruning deletes the same
 files at both locations.
 
-Unreferenced data files are not copied. Neither are maintenance leases and pins (markers that protect a backup while it
-is being read), because they apply to only one location.
+Unreferenced data files are normally skipped. Maintenance leases and pins (markers that protect a backup while it is
+being read) apply to only one location and are not copied.
 """
 
 from collections.abc import Iterator, Mapping, Set
@@ -66,10 +66,10 @@ class CopyPlan:
 
 
 def make_plan(repository: Repository, catalogue: Catalogue, target: BlobStore, *, repairs: bool = False) -> CopyPlan:
-    """Compare `repository` with `target` and return the copy plan. If `catalogue` is corrupt, the plan includes every
-    data file and manifest.
+    """Compare `repository` with `target` and return the copy plan. If `catalogue` is corrupt, the plan also includes
+    unreferenced data files.
 
-    Raises `CopyDiverged` if the target is not a copy of this repository, or if a file has a different size there. Size
+    Raises `CopyDiverged` if the target is a different repository, or if a file has a different size there. Size
     differences are allowed if `repairs` is true, and are always allowed for archive batches and replacement key slots.
     Storage errors are propagated.
     """
@@ -133,8 +133,8 @@ def _batches(
 
 
 def _runs_awaiting_sweep(catalogue: Catalogue, sizes: Mapping[str, int]) -> set[str]:
-    """Return the files in the source repository that are waiting to be pruned: superseded data files, and history files
-    that are no longer retained.
+    """Return the backups' files, including those that are waiting to be pruned: superseded data files, and history
+    files that are no longer retained.
 
     These files are still copied until pruning has confirmed that they can be deleted.
     """

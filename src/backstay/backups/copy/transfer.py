@@ -1,8 +1,8 @@
 """Copy the missing objects of a repository to the target.
 
 Each object is hashed in transit and is not stored if its SHA-256 does not match. Data files are copied before the
-manifests that refer to them, so an interrupted copy lists only complete backups and can be resumed. Existing objects at
-the target are never overwritten or deleted.
+manifests that refer to them, so an interrupted copy lists only complete backups and can be resumed. Objects found at
+the target are skipped, and are never deleted.
 """
 
 import hashlib
@@ -75,9 +75,7 @@ def _documents(catalogue: Catalogue) -> dict[str, str]:
 
 
 def known_hashes(repository: Repository, catalogue: Catalogue) -> Callable[[str], str]:
-    """Return a function that maps an object name to its expected SHA-256, or to an empty string if no signed document
-    lists the object.
-    """
+    """Return a function that maps an object name to its expected SHA-256, or to an empty string if none is known."""
     slots = {slot.name: slot.sha256 for manifest in chain(catalogue) for slot in manifest.slots}
     hashes = slots | dict(written_off(repository).slots) | _documents(catalogue)
     return lambda name: object_names.run_sha256(name) if object_names.is_run(name) else hashes.get(name, "")
@@ -103,7 +101,7 @@ def checked_content(source: BlobStore, blob: Blob, sha256: str, progress: Progre
 
 
 def store_object(target: BlobStore, blob: Blob, content: Callable[[], Iterator[bytes]]) -> None:
-    """Store an object at the target unless it already exists.
+    """Upload an object that is missing from the target.
 
     Raises `CopyDiverged` if the target has a different manifest with the same name, and `ObjectMissing` if any other
     object has the wrong size after the upload. Errors from `content` are propagated.

@@ -30,7 +30,7 @@ from backstay.repository.run.reader import missing
 from backstay.telemetry import Progress, SilentProgress
 
 _SIGNED = re.compile(r"(?!keys/|runs/).*[0-9a-f]{8}")
-"""Matches the names of signed documents, but not files that other tools have left in the repository."""
+"""Matches the names of signed documents by their hex suffix, which most files from other tools lack."""
 _ATTEMPTS = 2
 """The number of attempts to read an object from the source. A single faulty transfer does not prove that the object is corrupt."""
 
@@ -181,8 +181,8 @@ def _readable_sha256(source: BlobStore, name: str) -> str:
 
 
 def _intact_sha256(store: BlobStore, name: str) -> str:
-    """Compute the SHA-256 of an object that is not listed in any manifest. Returns an empty string if the object is
-    unreadable or has an invalid signature.
+    """Compute the SHA-256 of an object without relying on a manifest. Returns an empty string after a disk read error
+    or if the signature is invalid.
     """
     for _ in range(_ATTEMPTS):
         with suppress(errors.ObjectDamaged, errors.SignatureWrong, errors.BlobTooLarge):
@@ -212,7 +212,7 @@ def _needed(repository: Repository, catalogue: Catalogue) -> set[str]:
 
 
 def _missing(source: Repository, target: Repository, catalogue: Catalogue, there: _Listing) -> Iterator[str]:
-    """Yield the objects that the target's backups need but that are missing on both sides."""
+    """Yield the damaged manifests and the needed objects that are missing on both sides."""
     yield from _needed(target, catalogue) - there.keys()
     yield from (problem.where or problem.what for problem in catalogue.damage)
     sides = [batch_chains(repository.store, catalogue.named_runs) for repository in (source, target)]

@@ -120,7 +120,7 @@ def compute(
     store: OpenedStore, classification: Classification | None = None, built: CanonicalFile | None = None
 ) -> Computed:
     """Determine which records of `store` to keep, and build the canonical database file that a restore must reproduce.
-    If the caller passes either result, it is reused.
+    Results that the caller passes may be reused.
 
     If etcd was compacting, the source still contains records that the compaction was about to delete. They can be
     identified only after all records have been read, so the file is then built a second time without them.

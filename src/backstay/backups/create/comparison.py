@@ -69,7 +69,7 @@ def _compare_with_earlier_host(ledger: RepositoryLedger, max_key_loss: float, fo
 
 def _hold_if_broken(ledger: RepositoryLedger, older: LastBackup, found: Compared, max_key_loss: float) -> Break | None:
     """Protect the `older` backup from deletion with a hold if the new backup does not continue its revision history,
-    and return the evidence of that break. Does nothing if the cluster already has an open hold or `older` no longer
+    and return the evidence of that break. Does nothing if the cluster has an open break hold or `older` no longer
     exists.
 
     A drop in the number of keys is left to `history.retained`, which also considers the backups between these two.

@@ -143,7 +143,7 @@ class BackupTarget:
 def create_backup(
     target: BackupTarget, source: BackupSource, options: BackupOptions, progress: Progress
 ) -> BackupReport:
-    """Back up `source` to the repository. If continuous archiving runs on this host and catches up in time, the backup
+    """Back up `source` to the repository. If continuous archiving on this host catches up in time, the backup normally
     includes every record since the previous backup.
 
     Raises `SourceUnsound`, `SigningKeyInvalid`, `StateUnusable` or `TargetFull`, and `FormatError` if a file changes
@@ -214,7 +214,7 @@ def _read(source: BackupSource, store: OpenedStore, settings: BackupSettings, pr
 
 
 def _prove(source: BackupSource, store: OpenedStore, progress: Progress) -> HashFacts:
-    """Verify the source database and return its HashKV. A snapshot that `save` has just verified is not inspected again."""
+    """Verify the source database and return its HashKV. If `save` has just done both, its result is reused."""
     if isinstance(source, ReadCluster):
         refuse_too_large(store)
         proven = source.saved.hash_kv or examine(store, progress)[0].hash_kv

@@ -51,8 +51,7 @@ def measure(
 ) -> Measured:
     """Measure the space used by an incremental backup of `second` on top of a backup of `first`.
 
-    Raises `SourceUnsound` if a snapshot is corrupt, and `Usage` unless `second` is a later snapshot of the same
-    cluster.
+    Raises `SourceUnsound` if a snapshot is corrupt, and `Usage` if `second` cannot be backed up incrementally.
     """
     directory = scratch / "estimate"
     directory.mkdir()

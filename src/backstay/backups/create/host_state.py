@@ -6,7 +6,7 @@ The files under STATE/<repository>/ are:
     signing.key                           the key that signs this host's manifests
     signing.key.next                      a new key that replaces signing.key once the repository trusts it
     epoch-<epoch>                         the daily key for today or the last backup: trust number, key in hex
-    point-<cluster>-<lineage>-<sequence>  the index of the last backup (repository.points.memory)
+    point-<cluster>-<lineage>-<sequence>  the index of the last backup (`points.writer_state`)
     earlier-<cluster>-<revision>          up to 0.3.0: the time of an older backup with a higher revision
     companions-<cluster>-<random>         the last control-plane files (`StoredCompanions`): digest, base, run, size
     seen-<lineage>-<sequence>             the SHA-256 of a lineage's newest known manifest
@@ -20,9 +20,9 @@ The files under STATE/<repository>/ are:
 
 The maintenance key, if this host has one, is in STATE/maintainer/<repository>/signing.key.
 
-Files are never modified in place. A new file is fully written before older ones are removed, and the newest file takes
-precedence. Without this directory, the host cannot sign backups. Without the index of the last backup, its next backup
-is a full backup.
+Files are never modified in place. A new file is fully written before older ones are removed, and the newest index is
+used. Without this directory, the host normally cannot sign backups. Without the index of the last backup, its next
+backup is a full backup.
 """
 
 import contextlib
@@ -115,8 +115,8 @@ class WriterState(StateFiles):
         return self
 
     def at(self, location: str) -> WriterState:
-        """Return this host's local state for the repository at `location`. If this host has copied the repository to
-        that location, the copy has its own state. Otherwise, the original repository's state is returned.
+        """Return this host's local state for the repository at `location`. If this host has registered a copy at that
+        location, the copy has its own state. Otherwise, the original repository's state is returned.
         """
         copy = StateOfCopy(self.original, location)
         return copy if file_status.exists(copy.directory) else self.original
@@ -138,7 +138,7 @@ class WriterState(StateFiles):
         write_durable(self._disk, self._next, f"{key.as_text()}\n".encode())
 
     def settle(self, repository: Repository) -> None:
-        """Activate the staged signing key if the repository trusts it. This also completes an interrupted key rotation."""
+        """Activate the staged signing key if the repository lists it. This also completes an interrupted key rotation."""
         data = self._read(self._next)
         if data is None:
             return
@@ -243,7 +243,7 @@ class WriterState(StateFiles):
     def _remove_old_epochs(self, now: datetime) -> None:
         """Delete old daily encryption keys so that an intruder on this host cannot decrypt older backups.
 
-        Today's keys are kept, as are the keys needed for the last backup and for the changes archived after it.
+        Today's keys are kept, as are the keys normally needed for the last backup and the changes archived since.
         """
         outdated = [(path, key) for path, _, key in self._epochs() if key is None or key.id.day != _day_of(now)]
         needed: set[int] = set()
@@ -408,12 +408,12 @@ class WriterState(StateFiles):
     def own_marks(self) -> frozenset[str]:
         """Return the SHA-256 hashes of the recent commits with which this host marked backups for deletion. Other
         hosts' commits are included if this host has accepted them as the result of an earlier retention policy. Commits
-        that an attacker makes with a stolen signing key do not appear here.
+        made with a stolen signing key do not normally appear here.
         """
         return frozenset(path.name.rpartition("-")[2] for path in self._files(_MARK))
 
     def remember_marks(self, commits: Iterable[Manifest]) -> None:
-        """Record the commits with which this host marked backups for deletion, so that it does not report those
+        """Record commits with deletion marks that this host made or accepted, so that it does not report those
         deletions as unexpected later. This record does not authorise any deletion.
         """
         # Ignore write errors. The backups have already been marked for deletion, so at worst those marks are reported
@@ -426,7 +426,7 @@ class WriterState(StateFiles):
                 self._remove(old)
 
     def require_seen(self, repository: Repository, only_lineage: str = "") -> None:
-        """Raise `RepositoryRolledBack` if the repository has lost anything that this host has already seen in it: the
+        """Raise `RepositoryRolledBack` if the repository has unexpectedly lost something that this host has seen: the
         root key, the trust document or the newest manifests.
         """
         self.require_same_trust(repository)
@@ -551,8 +551,8 @@ class StateOfCopy(WriterState):
     """This host's local state for a repository copy created by `backstay copy`. It is separate from the state for the
     original repository, because the copy may lag behind.
 
-    Every command that accesses the copy uses this state, so that the copy can take over from the original. Keys and any
-    information that applies to both repositories remain in the original's state.
+    Every command that accesses the copy uses this state, so that the copy can take over from the original. Signing keys
+    apply to both repositories and remain in the original's state.
     """
 
     def __init__(self, original: WriterState, location: str) -> None:
@@ -610,7 +610,7 @@ class StateOfCopy(WriterState):
 
     def last_backups(self, cluster: str) -> LastBackups:
         """Return this host's summaries of the last backups in this copy of the repository. Until the host writes a
-        backup directly to the copy, the last backup that was copied there is used.
+        backup directly to the copy, the last copied backup is normally used.
         """
         destination = f"{self._original.directory.name} {self.directory.name}"
         state = self._original.directory.parent

@@ -3,12 +3,12 @@
 `make_plan` finds the files and their timestamps, skips those already imported and verifies the rest. `run` opens,
 verifies and commits one file at a time, reporting and skipping bad files.
 
-If a file continues the revision history of the previous file, only the new records are stored. Otherwise, a new lineage
-(a chain of backups) is started. Imported backups are never inserted between existing ones, so older files get a
-separate lineage.
+If a file continues the revision history of the previous file, it may be stored as an incremental backup. Otherwise, a
+new lineage (a chain of backups) is started. Imported backups are never inserted between existing ones, so older files
+get a separate lineage.
 
 Imports can safely be repeated. A file is skipped if the cluster has a backup with the same timestamp, even one that is
-marked for deletion, but is imported again once that backup has been pruned. An import does not change this host's
+marked for deletion, but is imported again once that backup has been pruned. This module does not change this host's
 state. If two imports store the same backups concurrently, one of them fails.
 """
 
@@ -281,8 +281,8 @@ class ImportDestination:
 
 @contextlib.contextmanager
 def _opened(file: ImportFile, unpacking: Unpacking) -> Iterator[tuple[OpenedStore, Inspection]]:
-    """Open and verify `file`, downloading it first if it is in a bucket. Raises one of the errors in `_BAD_FILE` if it
-    is unusable.
+    """Open and verify `file`, downloading it first if it is in a bucket. An unusable file normally raises an error in
+    `_BAD_FILE`.
     """
     progress = unpacking.progress
     with contextlib.ExitStack() as stack:

@@ -2,7 +2,7 @@
 print and keep.
 
 An encrypted repository has at least two recipients that can decrypt the backups, and the key of one of them is kept
-offline. The root key, which only signs the list of trusted hosts and recipients, is also kept offline.
+offline. The root key, which signs the list of trusted hosts and recipients, is also kept offline.
 """
 
 import random

@@ -1,5 +1,5 @@
-"""Format and parse the recovery kit, which the operator keeps on paper. It must contain everything that a successor
-needs to recover the backups.
+"""Format and parse the recovery kit, which the operator keeps on paper. It normally contains the keys that a successor
+needs to recover backups.
 """
 
 import re
@@ -38,7 +38,7 @@ def kit_text(kit: RecoveryKit, owner: str, locations: Iterable[str], made: datet
 def recovery_line(location: str, *, has_identity: bool = True) -> str:
     """Return the recovery kit comment for the repository at `location`.
 
-    If the kit contains a private key (`has_identity`), the comment shows a recovery command that works on any machine.
+    If the kit contains a private key (`has_identity`), the comment shows a recovery command that uses this key.
     Otherwise, it only states the location.
     """
     if not has_identity:

@@ -118,7 +118,7 @@ class RepositoryLedger:
         return Measures(keys=next((entry.keys for entry in entries if entry.subject == backup.id), None))
 
     def counts_since(self, time: datetime) -> Iterator[KeyCount]:
-        """Yield the number of etcd keys in each backup taken since `time`.
+        """Yield the etcd key counts that were logged for backups since `time`.
 
         Only this host's current chain of backups (its lineage) is included. Otherwise, the counts from a spare machine
         could make a real loss in production look harmless.
@@ -170,8 +170,8 @@ class RepositoryLedger:
     def known_breaks(self) -> KnownBreaks:
         """Return the data losses (history breaks) that the repository has already recorded.
 
-        If a retention hold is corrupt, the result is empty. The caller may then create a duplicate hold, which is
-        better than leaving a backup unprotected.
+        If a retention hold is corrupt, the result may be incomplete. The caller may then create a duplicate hold, which
+        is better than leaving a backup unprotected.
         """
         catalogue = read_catalogue(self.repository)
         with suppress(*DAMAGE):
@@ -218,8 +218,8 @@ class RepositoryLedger:
         """Record that the data in this host's backups `names` is back in etcd, so that `hold` no longer needs to
         protect them from deletion.
 
-        A hold can cover backups from several hosts. Each host releases its own backups, and the last host to do so ends
-        the hold.
+        A hold can cover backups from several hosts. Each host releases its own backups, and the last host ends the hold
+        if authorised.
         """
         holds = self._open_by_id()
         if (stored := holds.get(hold.id)) is None:

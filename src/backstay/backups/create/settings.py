@@ -82,7 +82,7 @@ class BackupOptions:
     """
     is_extra: bool = False
     """Whether this is an extra backup, taken to preserve etcd's history, for example after a deletion or to restart
-    archiving. It is retained for seven days and does not replace a scheduled backup.
+    archiving. It is normally kept for seven days and does not replace a scheduled backup.
     """
 
     @property

@@ -13,7 +13,7 @@ from backstay.history.fingerprint import KeyTable, is_workload, key_hash, resour
 
 
 def contents_in_etcd(client: Client, deletion: Deletion, revision: int) -> Contents:
-    """Return the objects that the deleted namespace or CRD had at `revision` in etcd. Client errors are propagated."""
+    """Return the restorable objects of the deleted namespace or CRD at `revision`. Client errors are propagated."""
     resources = _resources(client, deletion, revision) if deletion.is_namespace else [_defined_resource(deletion)]
     directories = {_directory(deletion, resource) for resource in resources if resource != "events"}
     stored = _list(client, directories, revision)
@@ -28,7 +28,7 @@ def contents_in_etcd(client: Client, deletion: Deletion, revision: int) -> Conte
 
 
 def contents_in(table: KeyTable, deletions: Collection[Deletion]) -> dict[str, Contents]:
-    """Return the objects in `table` that belong to each deleted namespace or CRD, keyed by the deletion's etcd key."""
+    """Return the restorable objects in `table` for each deleted namespace or CRD, keyed by the deletion's etcd key."""
     by_namespace = {one.name: one for one in deletions if one.is_namespace}
     by_resource = {_defined_resource(one): one for one in deletions if not one.is_namespace}
     found: dict[str, list[tuple[int, str]]] = {deletion.key: [] for deletion in deletions}

@@ -57,8 +57,8 @@ def read_inventory(
 ) -> Inventory:
     """Return the inventory of namespaces and CRDs at the revision in `header`.
 
-    `last` is the previous inventory. `changes` lists the changes since then, or is None if some were missed. If etcd
-    was wiped or restored in the meantime, tracking starts again and the inventory's `since` time is reset. Client
+    `last` is the previous inventory. `changes` lists the changes since then, or is None if some were missed. If the
+    cluster has changed or its revision has decreased, tracking starts again and the `since` time is reset. Client
     errors are propagated.
     """
     if last is not None and last.cluster_id == header.cluster_id and last.revision <= header.revision:
@@ -77,7 +77,7 @@ def read_inventory(
 
 def deleted_between(before: Inventory, after: Inventory) -> dict[str, Item]:
     """Return the items that were deleted, started terminating or were recreated between `before` and `after`. An etcd
-    restore is not treated as a deletion.
+    restore normally does not count.
     """
     if before.since != after.since:
         return {}

@@ -12,7 +12,7 @@ from backstay.history.holds import LastState, LossFinding
 
 
 def records_of(event: Event, deletions: Sequence[Deletion]) -> list[Deletion]:
-    """Return the logged deletions that belong to the data loss `event` and whose data was saved. The first of them
+    """Return the logged deletions that best match the data loss `event` and whose data was saved. The first of them
     identifies the restore point from before the event.
     """
     if not event.backup.is_deletion:

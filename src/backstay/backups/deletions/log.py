@@ -63,7 +63,7 @@ class Deletion:
     time: float | None = None
     """The time at which the deletion began, if it could be determined from etcd's history."""
     revision: int | None = None
-    """The last revision before the deletion, or None if etcd had already compacted it."""
+    """The last revision before the deletion, or None if it could not be determined."""
     massive_at: int | None = None
     """The revision at which this deletion became a suspected mass deletion. Only a backup can confirm this by counting
     the keys, so a backup must be taken even if the change archive already has the data.
@@ -96,8 +96,8 @@ class Deletion:
     is_compacted: bool = False
     """Whether the revision that has to be backed up was compacted by etcd after the deletion was detected."""
     attempts: int = 0
-    """The number of attempts that read etcd to back up the data from before this deletion. Runs that could not reach
-    any storage are not counted.
+    """The number of attempts to take the backup that this deletion currently needs. Runs that could not reach any
+    storage are not counted.
     """
     has_failed: bool = False
     """Whether an attempt to save the data from before the deletion has failed."""
@@ -129,8 +129,8 @@ class Deletion:
 
     @property
     def is_back(self) -> bool:
-        """Whether the namespace or CRD exists again with all its objects. Existence alone is not enough because it may
-        have been recreated empty.
+        """Whether the namespace or CRD exists again with all its tracked objects. Existence is not enough because it
+        may be recreated empty.
         """
         return self.exists_again and self.contents is not None and not self.contents.missing
 
@@ -202,8 +202,8 @@ class DeletionLog:
     extra_backups: tuple[float, ...] = ()
     fall: Fall = Fall()
     unchanged: tuple[int, int] = (0, 0)
-    """A range of revisions in which no namespace or CRD changed. Recording the range here avoids rewriting the file
-    that lists them (the inventory), which can be large.
+    """A range of revisions in which the inventory of namespaces and CRDs did not change. Recording the range here
+    avoids rewriting the inventory file, which can be large.
     """
 
     def age_of(self, deletion: Deletion) -> timedelta:

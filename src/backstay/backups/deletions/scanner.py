@@ -75,7 +75,7 @@ class DeletionWatch:
     def scan(self, client: Client, now: datetime, last_backup: datetime | None, max_key_loss: float) -> None:
         """Read recent changes from etcd and update the inventory and the deletion log.
 
-        `last_backup` is the time of the newest scheduled backup taken by any host. Errors from the etcd client are
+        `last_backup` is the time of the newest regular backup taken by any host. Errors from the etcd client are
         propagated.
         """
         before = self.inventory
@@ -304,7 +304,7 @@ def _followed(client: Client, deletion: Deletion, inventory: Inventory, changes:
 def _is_by_restore(client: Client, key: str, item: Item) -> bool:
     """Check whether an object was created by `kube restore`, based on its field managers.
 
-    Only the object's first version shows this, because the original field managers are put back in later versions.
+    The object's first version is checked, because the original field managers are put back in later versions.
     """
     try:
         first = client.kv.range(key.encode(), revision=item.create_revision).items
@@ -334,11 +334,11 @@ def _read[Content](file: Path, decode: Callable[[bytes], Content]) -> Content | 
 
 
 def continue_fall(fall: Fall, changes: Iterable[Change], now: float) -> Iterable[tuple[int, Fall]]:
-    """Track a drop in the number of keys, which may be the start of a mass deletion. For each change that creates or
-    deletes a user key, yield its revision and the updated drop.
+    """Track a drop in the number of keys, which may be the start of a mass deletion. For each creation or deletion of a
+    key that `is_counted`, yield its revision and the updated drop.
 
-    The drop is only an estimate, because a change does not show which object owned a deleted key. It therefore only
-    triggers a backup, in which `history.key_loss` then counts the keys.
+    The drop is an estimate, because a change does not show which object owned a deleted key. It therefore only triggers
+    a backup, in which `history.key_loss` then counts the keys.
     """
     for change in changes:
         if change.version > 1 or not is_counted(change.key, 0):

@@ -113,11 +113,11 @@ class ListedDeletion:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeletionSummary:
-    """The deletions of the last seven days, largest first. If the list may be incomplete, `not_compared` contains the reason."""
+    """The recent deletions, largest first. If the list may be incomplete, `not_compared` contains the reason."""
 
     listed: tuple[ListedDeletion, ...]
     since: datetime
-    """The start of the tracked period. Earlier deletions were either not observed or have expired from the log."""
+    """The start of the tracked period. Earlier deletions may have been missed or have expired from the log."""
     not_compared: str = ""
 
     def besides(self, events: Sequence[Event]) -> list[ListedDeletion]:
@@ -144,9 +144,9 @@ class DeletionSummary:
 def list_deletions(
     deletions: Sequence[Deletion], source: str, cluster: str, *, with_undone: bool = False
 ) -> tuple[ListedDeletion, ...]:
-    """Return the deleted namespaces and CRDs that were backed up and are still missing, largest first. Set
-    `with_undone` to include those that exist again. If a name was deleted several times, only the deletion with the
-    most missing objects is listed.
+    """Return the deleted namespaces and CRDs that were backed up and are not fully restored, largest first. Set
+    `with_undone` to include restored ones too. If a name was deleted several times, only the deletion with the most
+    missing objects is listed.
 
     Each item includes a suggested restore command. For these commands, `source` is the location of the regular backups,
     and `cluster` is the cluster name, or empty if the command does not need it.

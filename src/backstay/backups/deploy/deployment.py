@@ -29,7 +29,7 @@ Kubernetes allows 52 characters in a CronJob name.
 
 @dataclass(frozen=True, slots=True)
 class Deployment:
-    """The deployment settings for one cluster's backup agent. All paths are absolute host paths.
+    """The deployment settings for one cluster's backup agent. All paths are absolute.
 
     * `pki`: the TLS certificates and key for etcd.
     * `authorities`: the CA certificates of the storage services.
@@ -122,9 +122,9 @@ def service_namespace(endpoints: Iterable[str]) -> str:
 def above_shares(place: PurePosixPath, shares: Collection[str] = ()) -> PurePosixPath:
     """Return the directory to mount into a systemd sandbox or a pod so that it can access `place`.
 
-    If `place` is on a network share, the parent of the share's mount point is returned. systemd and the kubelet open
-    each path that they mount, so an unavailable share would otherwise prevent the process from starting. Any path below
-    /mnt or /media is assumed to be on a share.
+    If `place` is on a network share, a directory above the mount point is returned. systemd and the kubelet open each
+    path that they mount, so an unavailable share would otherwise prevent the process from starting. Any path below /mnt
+    or /media is assumed to be on a share.
     """
     for path in (*reversed(place.parents), place)[1:]:
         if str(path) in shares:
@@ -170,8 +170,8 @@ def timing_of(cron: Cron) -> tuple[int, timedelta]:
     """Return the polling interval in minutes and the run time limit for a tier that has a cron schedule.
 
     The schedule is evaluated by `run` instead of the timer. It therefore has the same meaning everywhere, a failed
-    backup is retried promptly, and a schedule change does not require new units. Five-minute polling works in every
-    time zone because all UTC offsets are multiples of five minutes.
+    backup is retried promptly, and most schedule changes do not need new units. Five-minute polling works in every time
+    zone because all UTC offsets are multiples of five minutes.
     """
     is_round = len(cron.minutes) == 1 and min(cron.minutes) % 5 == 0
     return 5 if is_round else 1, timedelta(hours=4 if len(cron.hours) == len(cron.minutes) == 1 else 1)

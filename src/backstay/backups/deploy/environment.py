@@ -59,7 +59,7 @@ def _with_absolute_path(name: str, text: str) -> str:
 
 
 def storage_variables(scheme: str, environment: Mapping[str, str]) -> dict[str, str]:
-    """Return the credentials in `environment` for the storage backend with the URL scheme `scheme`."""
+    """Return the variables in `environment` for the storage backend with the URL scheme `scheme`."""
     return {name: text for name, text in environment.items() if name.startswith(_OF_STORAGES.get(scheme, ()))}
 
 

@@ -6,11 +6,11 @@
 * ConfigMap: contains backstay.toml, without any secrets.
 * PersistentVolumeClaim: only if etcd is behind a Service, in which case the Namespace and the
   SecurityContextConstraints are omitted.
-* CronJob for backups: runs on the etcd nodes because they have the etcd client certificate.
+* CronJob for backups: normally runs on the etcd nodes, which have the etcd client certificate.
 * CronJob for hourly repository maintenance: only if a private key is provided.
-* Deployment: only with continuous archiving. Runs one pod with the same settings as the CronJob's pods.
+* Deployment: only with continuous archiving. Runs one pod with the CronJob's pod settings.
 
-The Helm chart in `deploy/chart` creates the same objects, which `tests/parity/test_chart.py` verifies.
+The Helm chart in `deploy/chart` creates the same objects except the Namespace (see `tests/parity/test_chart.py`).
 """
 
 import hashlib

@@ -176,8 +176,8 @@ def pod_spec(
 ) -> KubernetesObject:
     """Return the spec of a pod that runs `command`.
 
-    Set `maintains` for a maintenance pod, which gets the private key but has no access to etcd. Set `drills` for a pod
-    that runs restore tests, which lets it read the container images on its node.
+    Set `maintains` for a maintenance pod, which gets the private key instead of etcd's TLS files. Set `drills` for a
+    pod that runs restore tests, which lets it read the container images on its node.
     """
     volumes, mounts = _volumes(deployment, options, maintains=maintains, drills=drills)
     container: KubernetesObject = {

@@ -11,7 +11,7 @@ Backups and maintenance may run on the same host. If `backstay admit --maintaine
 maintenance runs use it. The agent cannot read that key or the identity.
 
 systemd treats a non-zero exit status as a failure, including status 3 (some destinations did not receive the backup).
-The exception is status 75, which means that another run for the same cluster is in progress.
+The exception is status 75, which indicates a transient error such as another run being in progress.
 """
 
 import re

@@ -59,8 +59,8 @@ NEWEST = Wanted()
 
 
 class Choice(NamedTuple):
-    """The selected file and its alternatives. `passed_over` lists the newer files that were skipped as unusable, and
-    `older` lists the older matching files of the same cluster. Both are sorted newest first.
+    """The selected file and its alternatives. `passed_over` lists the unusable files that may be newer, and `older`
+    lists the older matching files of the same cluster. Both are sorted newest first.
     """
 
     file: SnapshotFile
@@ -96,8 +96,8 @@ def choose(found: Survey, folder: str, wanted: Wanted = NEWEST, cluster_name: st
     A file whose metadata reports stale data is skipped if an earlier file has a higher revision. If the user requested
     a day rather than an exact time, regular backups are preferred to extra (unscheduled) ones.
 
-    Raise `PointNotFound` if there is no match, or `Usage` if the choice is ambiguous. If an unreadable file could be
-    the best match, raise that file's error.
+    Raise `PointNotFound` if there is no match, or `Usage` if the choice is ambiguous. If an unreadable file appears to
+    be the best match, raise its error.
     """
     if not found.clusters:
         _refuse_unreadable(found.files, None)

@@ -36,8 +36,8 @@ class Cluster(NamedTuple):
     forks: tuple[tuple[Path, Path], ...] = ()
     """Pairs of files whose revision histories have diverged, such as snapshots from before and after a restore."""
     has_unproven_file: bool = False
-    """Whether any file was assigned to this cluster only on the basis of its member list. This happens if compaction
-    has left the file with no key-value records in common with the other files.
+    """Whether any file in this cluster has an unknown relationship to the files it was compared with. This happens if
+    compaction has left them with no key-value records in common.
     """
 
 

@@ -4,7 +4,7 @@
     etcd-2026-10-01_10:20:30/snapshot.db, member/        a snapshot; the adjacent old data directory is ignored
     etcd-2026-10-02/member/                              a data directory without a snapshot
 
-Only file names and headers are read. The directories may be local or in a bucket.
+Normally only file names and headers are read. The tree may be local or in a bucket.
 """
 
 import os
@@ -122,8 +122,8 @@ def find_candidates(sources: Sequence[Path | BucketFolder]) -> list[Candidate]:
 
 
 def series_of(path: Path) -> str:
-    """Return the naming pattern of a backup file, which is `path` with all digits removed. All files written by one
-    backup script have the same pattern, so even the output of a failed backup can be recognised by its name.
+    """Return the naming pattern of a backup file, which is `path` with all digits removed. The files from one backup
+    script normally share a pattern, so even the output of a failed backup can be recognised by its name.
     """
     return re.sub(r"\d+", "", str(path))
 
@@ -132,7 +132,7 @@ def has_snapshots(folder: Path) -> bool:
     """Check whether `folder` should be treated as a directory of snapshots, which means that it or a subdirectory
     contains a snapshot file. The file does not have to be valid.
 
-    A repository or data directory never qualifies. A directory that contains a repository qualifies only if it has at
+    A repository or data directory never qualifies. The parent directory of a repository qualifies only if it has at
     least two snapshots.
     """
     with suppress(OSError, errors.BackstayError):

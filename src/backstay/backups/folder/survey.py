@@ -129,7 +129,7 @@ def survey(
     directory is large, only these files are verified:
 
     * All undated files.
-    * For each file name pattern, the newest files until two valid ones are found. This is done separately for the files
+    * For each file name pattern, the newest files until two valid regular backups are found. This is done separately
       before and after `newest_before`.
     * A sample of older files (the 4th, 8th, 16th and so on), in case the newest files belong to a new cluster.
 
@@ -185,7 +185,7 @@ _OUTCOME_OF_ROLE = {
 
 
 def _listed(candidate: Candidate, now: datetime) -> SnapshotFile:
-    """Build the `SnapshotFile` for a candidate and determine its time. An ambiguous or future date in the name is
+    """Build the `SnapshotFile` for a candidate and determine its time. Ambiguous and far-future dates in names are
     ignored.
 
     A time without a time zone is treated as UTC, unless the modification time confirms that it is local time.

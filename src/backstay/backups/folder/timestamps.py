@@ -212,7 +212,7 @@ def _day_of(year: int, day: int, month: int) -> Iterator[date]:
 def _chosen(candidates: Sequence[date], text: str, changed: date, order: DateOrder | None) -> date:
     """Choose between the possible readings of an ambiguous date, using the first rule that applies:
 
-    * If `order` is given, use that order.
+    * If `order` is given, it decides.
     * If the date is written with dots, the day comes first.
     * Otherwise, use the reading that is within a day of the file's modification date.
 

@@ -75,8 +75,8 @@ def store_compared(
     """Check for data loss by comparing the backup with the previous one, and then store the backup. Errors from storing
     it (see `bring`) are propagated.
 
-    If the comparison fails or a retention hold cannot be placed, the backup is still stored and the check is retried
-    with the next backup.
+    If the comparison fails or a retention hold cannot be placed, the backup is still stored and the next backup
+    normally retries the check.
     """
     ledger = PlainLedger(destination, parcel.cluster)
     new = _describe(destination, parcel, saved)
@@ -117,7 +117,7 @@ def _describe(destination: Destination, parcel: Parcel, saved: SavedState) -> La
 
 def _break_check(ledger: PlainLedger, new: LastBackup, saved: SavedState, disk: Disk) -> BreakCheck | None:
     """Prepare the check for data loss since the previous backup. The check relies on this host's record of its earlier
-    backups. Return None if no such record can be kept because the state directory or cluster name is not set.
+    backups. Return None if no such record can be kept because the state directory or the cluster is unknown.
     """
     if saved.state_directory is None or not new.cluster:
         return None

@@ -1,13 +1,13 @@
 """Delete expired plain backups from one destination, as decided by `policy.plain_retention`.
 
-Cleanup runs after the new backup has been stored and considers only backups of the same cluster. Before a backup is
+Cleanup normally runs after a backup is stored and considers only backups of the same cluster. Before a backup is
 deleted, the newer backups that supersede it are read and verified. If one of them is invalid, the decision is made
 again without it.
 
 A backup is deleted before its metadata file so that no backup is left without metadata. Backups without a metadata file
 are kept unless the user includes them, and unrelated files are never deleted.
 
-A backup may expire only after a later backup has been compared with it to check for data loss (see `history.proof`).
+A backup normally expires only after a later one has been compared with it to check for data loss (see `history.proof`).
 The result is stored in the later backup's metadata. If the later backup is deleted first, a `NAME.released` file
 preserves the result.
 """
@@ -32,9 +32,7 @@ upload may take a long time.
 """
 
 _CLOCKS_AGREE = timedelta(hours=1)
-"""The maximum tolerated difference between the host's clock and the storage's clock. It includes the time needed to
-read a backup back.
-"""
+"""How far the host's clock may be ahead of the storage's clock. It includes the time needed to read a backup back."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,7 +112,7 @@ def _extras_of_deletions(destination: Destination, backups: Iterable[Held]) -> I
 
 def _with_marks(backups: Iterable[Held], notes: Notes, cluster: Origin, confirmed: Collection[str]) -> dict[str, Held]:
     """Return the backups keyed by name, adding the time at which each was marked for deletion. A mark counts only if
-    the backup belongs to `cluster` and a user requested the deletion on this host.
+    the cluster name matches and a user requested the deletion on this host.
     """
     marks = {name: mark.time for name, mark in notes.marks().items() if mark.confirmation in confirmed}
     found = {}

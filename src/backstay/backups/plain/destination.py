@@ -39,7 +39,7 @@ lazy from backstay.runtime.small_files import read_small
 
 @dataclass(frozen=True, slots=True)
 class Destination:
-    """A storage location for plain backups. `directory` is its local path, or None for remote storage."""
+    """A storage location for plain backups. `directory` is its local path, or None if remote or unknown."""
 
     store: BlobStore
     directory: Path | None = None
@@ -123,8 +123,8 @@ def releases_of(backups: Collection[Held], released: Collection[str]) -> Release
     """Return the backups that no longer need to be protected because of a possible data loss: those whose hold was
     removed, and those that were explicitly allowed to expire (`released`).
 
-    A hold file is always written before the backup metadata that lists it. If a listed hold no longer exists, an
-    operator or a recovery must therefore have removed it.
+    A hold file is always written before the backup metadata that lists it. If a listed hold does not exist, it must
+    therefore have been removed.
     """
     ever_held = {name for backup in backups for name in backup.recorded.held}
     return Releases(ever_held - {backup.file.name for backup in backups if backup.file.is_held}, released)
@@ -133,8 +133,8 @@ def releases_of(backups: Collection[Held], released: Collection[str]) -> Release
 def uncompared_files(backups: Collection[Held], released: Collection[str]) -> frozenset[str]:
     """Return the names of the backups that must not expire yet.
 
-    Data loss is detected by comparing a backup with a later one, so a backup is kept until such a comparison has
-    succeeded.
+    Data loss is detected by comparing a backup with a later one, so a backup is normally kept until such a comparison
+    succeeds.
     """
     bad = {backup.file.name for backup in backups if not backup.file.good}
     return uncompared(stored_backups(backups), releases_of(backups, released), bad)
@@ -284,9 +284,9 @@ def deliver(
 ) -> None:
     """Upload a backup's metadata file and then the backup itself, and check that the upload is complete.
 
-    If the process is killed in between, only the metadata file remains, which a later cleanup deletes. If the stored
-    backup differs from what was sent, delete it and raise `StorageBrokenOff`. Other storage errors are propagated. A
-    backup that temporarily cannot be read back is kept because it may be the last valid one.
+    If the process is killed in between, only the metadata file remains, which a later cleanup deletes. If the check
+    finds a mismatch, delete the backup and raise `StorageBrokenOff`. Other storage errors are propagated. A backup that
+    temporarily cannot be read back is kept because it may be the last valid one.
     """
     store, beside = destination.store, record_name(record.file)
     limit = store.features().create_limit_bytes

@@ -68,8 +68,8 @@ def make_name(saved: datetime, *, compressed: bool = False, encryption: str = ""
 
 
 def free_time(saved: datetime, taken: Collection[str]) -> datetime:
-    """Return a timestamp for a new backup that none of the file names in `taken` uses. This is the time `saved`, or
-    else the next unused second. Collisions can occur if the clock was set back.
+    """Return a timestamp for a new backup that none of the backups in `taken` uses. This is the time `saved`, or else
+    the next unused second. Collisions can occur if the clock was set back.
     """
     stamps = {found["stamp"] for name in taken if (found := _NAME.fullmatch(name)) is not None}
     while f"{saved.astimezone(UTC):{_FORMAT}}" in stamps:

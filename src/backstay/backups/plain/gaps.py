@@ -23,8 +23,7 @@ from backstay.policy.plain_retention import Whose
 
 
 def files_before_gaps(holdings: Holdings, cluster: Origin, remembered: Sequence[LastBackup] = ()) -> list[str]:
-    """Return the names of the plain backups of `cluster` that were never compared with a later backup to check for data
-    loss.
+    """Return the names of the plain backups of `cluster` that are followed by a gap in the checks for data loss.
 
     Backups on hold are omitted, and so are the backups that this host still tracks in its local state (`remembered`).
     The equivalent function for repositories is `points_before_gaps`.
@@ -55,9 +54,8 @@ def files_before_gaps(holdings: Holdings, cluster: Origin, remembered: Sequence[
 def gap_findings(
     holdings: Holdings, name: str, cluster: Origin, remembered: Sequence[LastBackup], max_key_loss: float
 ) -> tuple[Finding, ...]:
-    """Return findings about gaps in the checks for data loss. A backup is reported if no later backup was compared with
-    it and there are signs that data was lost after it. The host is reported if it loses its local state between
-    backups.
+    """Return findings about gaps in the checks for data loss. A backup is reported only if no later backup was compared
+    with it and there are signs that data was lost after it. The host is reported if it keeps losing its local state.
 
     `name` is the display name of the destination.
     """

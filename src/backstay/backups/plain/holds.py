@@ -29,7 +29,7 @@ lazy from backstay.blobs.location import as_argument
 
 
 def read_hold(destination: Destination, backup: str) -> HoldFile:
-    """Read the hold file of `backup`. A missing or unparsable file yields a hold without a reason. Other storage errors
+    """Read the hold file of `backup`. A missing or oversized file yields a hold without a reason. Other storage errors
     are propagated.
     """
     content = b""
@@ -52,7 +52,7 @@ def holds_of(destination: Destination, cluster: Origin) -> dict[str, HoldFile]:
 
 def put_break_hold(destination: Destination, backup: str, broken: Break) -> None:
     """Protect `backup` from deletion because etcd may have lost data after it was taken. Does nothing if the backup
-    already has a retention hold. Storage errors are propagated.
+    already has a `.hold` file. Storage errors are propagated.
     """
     with suppress(errors.BlobExists):
         destination.store.put(backup + HOLD_SUFFIX, encode_hold_file(HoldFile.of_break(broken.kind, broken.evidence)))
@@ -60,7 +60,7 @@ def put_break_hold(destination: Destination, backup: str, broken: Break) -> None
 
 def is_held_on_suspicion(destination: Destination, backup: str) -> bool:
     """Check whether the data loss that put `backup` on hold is only suspected or largely repaired. It is only suspected
-    if the sole evidence is a drop in the key count, and largely repaired if most of the lost keys have been restored.
+    if some but not all user keys were deleted, and largely repaired if most of the lost keys have been restored.
     Storage errors are propagated.
     """
     hold = read_hold(destination, backup)

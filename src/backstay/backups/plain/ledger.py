@@ -52,7 +52,7 @@ def digest_of(record: BackupRecord) -> str:
 class PlainLedger:
     """The record of one cluster's plain snapshot backups and their retention holds at one destination.
 
-    Each instance is used for one new backup. That backup's metadata must list the backups in `held`.
+    An instance is used for at most one new backup, whose metadata must list the backups in `held`.
     """
 
     destination: Destination

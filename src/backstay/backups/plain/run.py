@@ -1,7 +1,7 @@
 """Take one plain backup for `backstay snapshot rotate`: save and verify a snapshot, compress and encrypt it, copy it to
 each destination and delete expired backups.
 
-A failure at one destination is included in the report and does not affect the others.
+A failure at one destination does not affect the others.
 """
 
 from dataclasses import dataclass

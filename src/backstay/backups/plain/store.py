@@ -26,7 +26,7 @@ class StoredParcel:
     """The result of comparing a newly stored plain backup with earlier backups."""
 
     vanished: tuple[Finding, ...]
-    """A warning if the backups that this host previously stored at the destination no longer exist."""
+    """A warning if the destination was empty although this host had stored backups there."""
     breaks: tuple[Finding, ...] = ()
     """The unacknowledged history breaks, including any that this backup detected."""
     gaps: tuple[Finding, ...] = ()
@@ -47,7 +47,7 @@ def store_parcel(
     disk: Disk,
     verify_copy: bool = False,
 ) -> StoredParcel:
-    """Store a backup and compare it with earlier ones. Raise an error only if the backup could not be stored.
+    """Store a backup and compare it with earlier ones. Raise an error only if the upload or its check fails.
 
     `name` identifies the destination in findings, and `files` lists its contents before this backup.
     """

@@ -1,4 +1,4 @@
-"""Compress and encrypt a snapshot once, then upload it to each destination.
+"""Compress and encrypt a snapshot, then upload it to a destination.
 
 If a destination is full, expired backups are deleted and the upload is retried. Used by `run` and by `agent` for plain
 destinations.

@@ -1,8 +1,7 @@
 """Execute a repair plan. If a repair is interrupted, running it again completes the remaining work.
 
 A repair does not destroy data. A corrupt file is copied to `quarantine/` before it is replaced or removed. A lost
-backup is only marked for deletion, so its other files are kept for as long as the retention policy would have kept the
-backup.
+backup is only marked for deletion, so its other files are normally kept until the backup would have expired.
 """
 
 import logging

@@ -115,7 +115,7 @@ def _recorded_sha256(repository: Repository, lineage: str, sequence: int, seen: 
 
 
 def lost_manifests(repository: Repository, seen: SeenManifests) -> tuple[ManifestRange, ...]:
-    """Return the ranges of backup manifests that are missing, corrupt or replaced. Manifests that have already been
+    """Return the ranges of backup manifests that are missing, corrupt or replaced. Ranges that have already been
     recorded as permanently lost are omitted.
 
     Raise `RepositoryNewer` if the repository format is too new, or `RepositoryRolledBack` if a version of the
@@ -136,8 +136,8 @@ def lost_manifests(repository: Repository, seen: SeenManifests) -> tuple[Manifes
 
 
 def _missed_sequence(repository: Repository, lineage: str, seen: SeenManifests) -> int:
-    """Check that the newest manifest that this host has seen in `lineage` (a chain of backups) is still in the
-    repository. Return the manifest's sequence number if it is now missing or has changed, or 0 if it is intact.
+    """Check the newest manifest that this host has seen in `lineage` (a chain of backups). Return its sequence number
+    if it is unexpectedly missing or changed, or 0 if it is intact, pruned or already recorded as lost.
     """
     try:
         if lineage in seen:

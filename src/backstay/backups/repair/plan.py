@@ -1,4 +1,4 @@
-"""Read every file in a repository and plan a repair, without modifying anything.
+"""Check the files in a repository and plan a repair, without modifying anything.
 
 A corrupt file is replaced with an intact copy if there is one, including an old object version in a bucket. Otherwise,
 the action depends on the type of file:
@@ -10,7 +10,7 @@ the action depends on the type of file:
   slot for the same data key.
 * Retention hold: all backups get a new hold, because it is unknown which backups the old one protected.
 
-A backup that an earlier repair declared lost is reinstated if its files are recovered.
+A backup declared lost earlier is normally reinstated if its files are recovered.
 
 Only missing files and incorrect contents count as corruption. A storage error aborts the repair, and a backup is left
 unchanged if the required private key is missing.
@@ -62,7 +62,7 @@ class RepairPlan:
     """Maps the name of each corrupt file to the storage that has an intact copy."""
     new_slots: Mapping[str, bytes] = field(repr=False)
     quarantine: tuple[str, ...]
-    """The corrupt data files to move to quarantine. Their data also exists in intact files, but a restore would read
+    """The corrupt data files to move to quarantine. Their data also exists in intact files, but a restore might read
     the corrupt files as long as they remain in place.
     """
     write_off: tuple[Manifest, ...]

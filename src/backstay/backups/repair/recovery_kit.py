@@ -34,8 +34,8 @@ def open_remains(
     """Open a partially deleted repository read-only. `roots` contains the public root keys from the supplied recovery
     kits.
 
-    Raise `SigningKeyInvalid` if the kit belongs to another repository. The errors of `open_repository` and
-    `require_seen` may also be raised.
+    A kit from another repository normally causes `SignatureWrong` or `SigningKeyInvalid`. May also raise the errors of
+    `open_repository` and `require_seen`.
     """
     view = OverlayStore(store)
     overlay_documents(view, list(filter(None, [state.root_documents()])), ROOT_DOCUMENTS, repository_id)

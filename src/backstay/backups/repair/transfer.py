@@ -4,7 +4,7 @@ The files cannot be copied directly, because each repository in backstay.toml is
 `backstay run` stores the same snapshot with the same timestamp in every repository. The snapshot can therefore be
 restored from another repository and stored again.
 
-The replacement starts a new chain of backups (lineage) and records which backup it replaces. It takes over that
+Replacements go into a new chain of backups (lineage), and each records which backup it replaces. It takes over that
 backup's position in the backup history, its retention holds and its eligibility for expiry.
 """
 
@@ -46,8 +46,8 @@ class Transfer:
     gaps: tuple[ManifestRange, ...]
     """The ranges of lost manifests, one of which may have been the manifest of this backup."""
     is_compared: bool
-    """Whether the `source` repository has checked for data loss between this backup and a later one. If it has, this
-    backup is allowed to expire.
+    """Whether the `source` repository allows this backup to expire, normally because it has been compared with a later
+    backup to check for data loss.
     """
 
 
@@ -100,8 +100,8 @@ def _fits(point: Manifest, gap: ManifestRange, plan: RepairPlan) -> bool:
 def transfer_backups(
     repository: Repository, transfers: Sequence[Transfer], writer: Writer
 ) -> Iterator[tuple[Transfer, Manifest | errors.BackstayError]]:
-    """Copy each backup once, yielding the transfer with either the new manifest or the error. A failed transfer does
-    not stop the others.
+    """Copy each backup once, yielding the transfer with either the new manifest or the error. Most errors do not stop
+    other transfers.
     """
     previous: dict[str, WriterMemory] = {}
     done: set[tuple[str, datetime]] = set()

@@ -78,8 +78,8 @@ class BackupFacts:
 def find_backup_files(
     host: Host, named: Iterable[Path], data_dir: Path | None, silent: Sequence[Mount] = ()
 ) -> tuple[BackupFacts, ...]:
-    """Find the backups on this host. The result includes the directories in `named`, even if they are empty, and the
-    default directories that contain backups. Directories inside `data_dir` or on an unresponsive mount (`silent`) are
+    """Find the backups in the directories in `named` and in the default directories. The result includes the `named`
+    directories even if they are empty. Directories inside `data_dir` or on an unresponsive mount (`silent`) are
     skipped.
     """
     named = tuple(named)

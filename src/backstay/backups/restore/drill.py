@@ -1,8 +1,9 @@
 """Implement `backstay drill`, which restores a snapshot into a scratch directory, starts a real etcd on it, and
 compares etcd's contents with the snapshot.
 
-In a single-member drill, the database is an anonymous file (see `DrillDisk`), so it is not left behind if the process
-is killed. If a comparison could not be made, the report states this and the verification level is lower than `drilled`.
+A single-member drill normally uses an anonymous database file (see `DrillDisk`), which is not left behind if the
+process is killed. If a comparison could not be made, the report states this and the verification level is lower than
+`drilled`.
 """
 
 from collections.abc import Callable, Mapping
@@ -106,7 +107,7 @@ class DrillReport:
 
 
 def drill(options: DrillOptions, *, disk: Disk, clock: Clock, progress: Progress) -> DrillReport:
-    """Run a restore test of `options.source`. Errors from the restore and from `quarantined` are propagated."""
+    """Run a restore test of `options.source`. Most errors from the restore and `quarantined` are propagated."""
     began, watch = clock.now(), _Stopwatch(clock)
     if options.members == 1:
         return _drill(options, began, watch, disk, clock, progress)

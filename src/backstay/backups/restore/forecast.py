@@ -1,7 +1,7 @@
 """Predict the result of a restore for `backstay restore --plan`: object counts by resource and namespace, persistent
 volumes, and duration.
 
-Keys are read from the backup's data files, and only the values of PersistentVolumes are decoded. Nothing is written.
+Keys are read from the backup's data files, and most values do not need to be decoded. Nothing is written.
 """
 
 from collections import Counter

@@ -97,7 +97,7 @@ class Clock:
     def are_close(self, earlier: int, later: int) -> bool:
         """Check whether two revisions were probably written within a minute of each other.
 
-        Return False if there are too few timestamps for an estimate. The deletions are then treated as separate
+        If there are too few timestamps, the result is normally False. The deletions are then treated as separate
         incidents, and the user is asked to choose.
         """
         before, after = self.around(earlier)
@@ -133,7 +133,7 @@ class KeyDeletion:
 
 
 def incidents(deletions: Iterable[KeyDeletion], clocks: Sequence[Clock]) -> list[list[KeyDeletion]]:
-    """Group deletions that occur within a minute of each other into incidents. `clocks` has one entry per revision
+    """Group related deletions into incidents, mainly by how close they are in time. `clocks` has one entry per revision
     history.
 
     Incidents are returned newest first, and the deletions within each are in chronological order.

@@ -16,7 +16,7 @@ def kept_from_deletion(
 ) -> Iterator[Progress]:
     """Pin a backup so that it is not pruned. The caller must report to the yielded `Progress`, which renews the pin.
 
-    Raise `PointNotFound` if the backup has been pruned since it was selected. No pin is created on read-only storage.
+    Raise `PointNotFound` if the backup has already been pruned. Both the pin and this check require writable storage.
     """
     with pinned(repository, manifest, clock=clock, entropy=entropy, since=since) as pin:
         yield _Renewing(progress, pin)

@@ -1,16 +1,16 @@
 """Build the canonical database file of a backup and compare it with the hashes recorded at backup time.
 
 `restore` passes a sink that writes the file, while `verify` discards the output. All key-value records are read,
-decrypted, merged, checked against their digests and sorted by revision. The SHA-256 of the resulting pages, etcd's HASH
-and HashKV must match the recorded values.
+decrypted, merged and sorted by revision. The SHA-256 of the resulting pages, etcd's HASH and HashKV must match the
+recorded values.
 
 If retention has dropped the backup's revision history, the file is built as if etcd had been compacted at the backup's
 revision. The records and the other buckets are verified by their digests. The recorded hashes are not compared because
 they describe a file that includes the history.
 
-To build an older revision, or a newer one from the change archive, the digest of all records is checked and the records
-up to that revision are used. The other buckets are taken from the backup because no history is stored for them. Leases
-that have expired since that revision are recreated, because keys attached to a missing lease would never expire.
+To build an older revision, or a newer one from the change archive, the records are verified and those up to that
+revision are used. The other buckets are taken from the backup because no history is stored for them. Leases that have
+expired since that revision are recreated, because keys attached to a missing lease would never expire.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Set

@@ -103,8 +103,8 @@ def is_directory_target(text: str) -> bool:
 def plan_restore(
     point: PointReader, target: Path, *, directory: DataDirOptions | None = None, revision: int | None = None
 ) -> PointPlan:
-    """Plan a restore. Raise `TargetExists` if the target already exists, or `PointNotFound` if the backup does not
-    contain `revision`.
+    """Plan a restore. Raise `TargetExists` if the target is occupied, or `PointNotFound` if the backup does not contain
+    `revision`.
     """
     manifest, facts = point.manifest, point.facts
     at = facts.revision if revision is None else revision

@@ -22,8 +22,8 @@ from backstay.text.values import Revision
 
 @dataclass(frozen=True, slots=True)
 class ServerAnswer:
-    """One check of the server's response against the value predicted from the file. `answered` contains the response,
-    or None if the server was not queried.
+    """One comparison of a predicted value with the actual one (`answered`), which is normally the server's response.
+    `answered` is None if it is unknown.
     """
 
     what: str

@@ -137,9 +137,7 @@ def store_verification(
     key: SigningKey,
     entropy: Entropy,
 ) -> Fact:
-    """Store the result of a verification up to `level`, and add its drills to the repository's record of operations.
-    Storage errors are propagated.
-    """
+    """Store the result of a verification up to `level`, propagating storage errors, and try to add its drills to the audit log."""
     fact = fact_of(verified, now, level)
     put_fact(repository, fact, key, entropy)
     drills: dict[str, list[Entry]] = {}
@@ -163,8 +161,8 @@ def store_verification(
 def _drilled(
     repository: Repository, verifier: PointVerifier, point: Manifest, drill: Drill
 ) -> PointVerification | None:
-    """Verify a backup with a drill. The drill's restore covers all lower verification levels, so they are checked
-    separately only to diagnose a failure.
+    """Verify a backup with a drill. The drill's restore covers most lower-level checks, so those are run separately
+    only to diagnose a failure.
     """
     reader = verifier.open_for_one_pass(point)
     if reader is None:

@@ -5,15 +5,14 @@
   key is needed.
 * `authentic`: the signatures and manifest chains are valid, and every data file can be decrypted.
 * `coherent`: the records can be parsed and merged, no revision is missing, and every digest matches.
-* `rebuilt`: the canonical file was built without being written, and its pages, HASH and HashKV match the recorded
-  values.
+* `rebuilt`: the canonical file was built without being written, and the applicable hashes (pages, HASH and HashKV)
+  match.
 * `drilled`: a real etcd was started on the restored file and returned the expected data (see `drill`; requires an etcd
   binary).
 
 For `coherent` and above, a single pass over the records verifies all levels. If that pass fails, each level is checked
 separately to identify the problem. Below `coherent`, a data file shared by several backups is read once per level.
-Problems with a backup are reported as findings. Only storage errors are raised, because they are not a fault of the
-backup.
+Problems with a backup are reported as findings. Storage errors are raised, because they are not a fault of the backup.
 """
 
 from collections.abc import Callable, Mapping

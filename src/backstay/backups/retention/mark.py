@@ -1,8 +1,8 @@
 """Apply a retention plan by writing signed commits that mark backups for deletion or drop their revision history.
 
 No data is deleted at this stage, and `undelete` can undo both changes. `retention apply` requires the plan's hash so
-that only a plan that the user has reviewed is applied. A scheduled run applies the plan that it has just made. A plan
-is rejected if other maintenance was committed after it was made, but new backups do not invalidate it.
+that only a plan that the user has reviewed is applied. A scheduled run applies the plan that it has just made.
+Concurrent maintenance can cause a plan to be rejected, but a concurrent backup is not a conflict.
 """
 
 import contextlib
@@ -56,8 +56,8 @@ def apply(repository: Repository, plan: Plan, key: SigningKey, *, now: datetime)
     """Apply a retention plan by writing commits to the repository. In each lineage (chain of backups), one commit marks
     backups for deletion and another drops revision history. No decryption key is needed.
 
-    Raise `RetentionRefused` if the plan failed a safety check, or `RetentionChanged` if other maintenance was committed
-    after the plan was made. May also raise `SigningKeyInvalid` or `CommitLost`.
+    Raise `RetentionRefused` if the plan failed a safety check, or `RetentionChanged` if other maintenance has since
+    changed an affected lineage. May also raise `SigningKeyInvalid` or `CommitLost`.
     """
     if plan.refused:
         raise errors.RetentionRefused(

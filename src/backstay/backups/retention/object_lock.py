@@ -141,7 +141,7 @@ def _lock_uncompared(repository: Repository, points: Sequence[Manifest], policy:
 
 
 def carry_locks(source: Repository, copy: Repository, now: datetime) -> Locked:
-    """Lock the backups and holds in the replica `copy` until the same times as in `source`. Storage errors are propagated."""
+    """Lock the backups and holds in the replica `copy` for as long as in `source`. Most storage errors are propagated."""
 
     def is_behind(name: str) -> bool:
         until = source.store.locked_until(name)

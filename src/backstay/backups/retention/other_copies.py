@@ -41,7 +41,7 @@ def held_elsewhere(points: Sequence[Manifest], others: Iterable[Opened], *, prom
 
     * It exists and has been verified in one of the other repositories. An unreadable repository is treated as empty.
     * Its age, measured from the newest backup, exceeds the period given in `promised`.
-    * It is an extra (unscheduled) backup, which does not need to be replicated.
+    * Its manifest identifies it as an extra (unscheduled) backup.
     """
     newest = max((point.time for point in points), default=None)
     removable = {point.id for point in points if newest is not None and newest - point.time > promised}

@@ -56,7 +56,7 @@ class Plan:
     * `refused` lists the failed safety checks that block the plan.
     * `remove_history_of` lists the backups that are kept but lose their revision history, because they are older than
       the period for which every revision is retained.
-    * `links` lists the incremental files that are kept only because later backups depend on them.
+    * `links` lists the incremental files that are still needed but can be merged.
     * `merges` is the number of files to which merging could reduce those incremental files.
     * `heads` maps each backup chain (lineage) to its latest sequence number.
     """
@@ -115,7 +115,7 @@ def make_plan(
 
     * `readable`: a function that returns a backup's decrypted metadata, or None if there is no private key.
     * `pinned`: the backups that are in use.
-    * `copied`: the backups that exist in another repository, or None if replication is not required.
+    * `copied`: the backups that need not wait for replication, or None if replication is not required.
     * `head_level`: the verification level that the newest backup must have reached.
 
     Scheduled runs set `gradual`, which has two effects. First, a plan that would be rejected only for deleting too many

@@ -149,8 +149,8 @@ def deleted_by_hand(catalogue: Catalogue, confirmed: Collection[str]) -> set[str
 
 
 def with_good_successor(repository: Repository, catalogue: Catalogue, points: Sequence[Manifest]) -> set[str]:
-    """Return the IDs of the backups in `points` for which a good later backup exists. A good backup is one that is
-    retained and has no known problems.
+    """Return the IDs of the backups in `points` that have a good later backup: one that is retained and not known to be
+    corrupt, stale or failing verification.
     """
     if not points:
         return set()
@@ -160,8 +160,8 @@ def with_good_successor(repository: Repository, catalogue: Catalogue, points: Se
 
 
 def marks_of(catalogue: Catalogue, commits: Collection[str]) -> Mapping[str, Manifest]:
-    """Return the backups that the given commits marked for deletion, as a mapping from backup ID to commit. `commits`
-    contains the SHA-256 hashes of the commits.
+    """Return the backups whose current deletion mark is one of the given commits, as a mapping from backup ID to
+    commit. `commits` contains SHA-256 hashes.
     """
     return {name: mark for name, mark in all_marks(catalogue).items() if mark.sha256 in commits}
 
@@ -221,7 +221,7 @@ def notice(
     their files immediately. Deletions that do not follow this pattern are suspicious. The warning does not block them,
     but each prune checks for itself whether a backup may be deleted.
 
-    `own_marks` lists the commits made by this host, which are trusted.
+    `own_marks` lists the commits that this host made or already trusts.
     """
     if not catalogue.expired and not catalogue.swept:
         return ""

@@ -5,13 +5,13 @@
   and a later backup must have been compared with it to check for data loss.
 * The revision history of a retained backup can be deleted separately. The backup can then be restored only at its own
   revision.
-* A data file can be deleted if no retained backup needs it, a verified merged file has replaced it, or no manifest
+* A data file can be deleted if no remaining backup needs it, a verified merged file has replaced it, or no manifest
   references it.
-* A manifest can be deleted if it precedes the oldest manifest that is still needed (the floor).
+* A manifest can be deleted only if it precedes the oldest manifest that is still needed.
 
 Objects are kept if in doubt. A retained backup protects the data files that it references and any merged files that
-replaced them. A manifest's age is measured from its own timestamp or its storage time, whichever is later. Manifests
-signed with a revoked key are kept as evidence.
+replaced them. A manifest's age is measured from its own timestamp or its storage time, whichever is later. Backups
+signed with an already revoked key are kept as evidence.
 """
 
 import itertools
@@ -44,7 +44,7 @@ _MANIFESTS_WORTH_A_COMMIT = 100
 class FloorPlan(NamedTuple):
     """The plan for deleting the old manifests of a backup chain.
 
-    * `floor`: the start of the chain, which is the oldest manifest that is still needed. The next commit records it.
+    * `floor`: the start of the chain, which the next commit records.
     * `keep_from`: the sequence number of the oldest manifest to keep.
     * `is_new`: whether the start has moved forward. If so, a commit is needed to record it even if nothing else
       changes.
@@ -93,7 +93,7 @@ class Inventory:
 
     * `stored`: the stored objects, by name.
     * `held`, `pinned`: the IDs of the backups that are on hold and in use, respectively.
-    * `protected`: the backups that are kept even though they are marked for deletion, each with the reason.
+    * `protected`: the backups that a deletion mark alone cannot remove, each with the reason.
     * `protected_history`: the backups whose revision history is kept.
     * `proven`: the IDs (`MergedRow.id`) of the merged data files that have been verified against the original files.
     """
@@ -119,15 +119,15 @@ class Inventory:
     for data loss.
     """
     deleted_by_hand: Collection[str] = ()
-    """The IDs of the backups that an operator deleted manually on this host, provided that a later backup is retained
-    and has no known problems.
+    """The IDs of the backups that an operator deleted manually on this host, provided that a good later backup exists
+    (see `with_good_successor`).
 
     These backups can be pruned even if the retention policy would keep them, and even if they have not been compared
     with a later backup to check for data loss.
     """
     proofs: Collection[str] = ()
-    """The IDs of the manifests that must be kept because they record that an existing backup passed its data loss
-    check. Without that record, the backup could not expire.
+    """The IDs of the manifests that must be kept because they record the result of an existing backup's data loss
+    check. The backup may need that record to expire.
     """
 
     @cached_property
@@ -295,8 +295,8 @@ def _first_used_manifest(
 def _plan_floor(
     lineage: Lineage, manifests: Mapping[int, Manifest], inventory: Inventory, *, first_used: int
 ) -> FloorPlan:
-    """Decide which old manifests to delete by choosing the new start of the chain (the floor). Manifests with a lower
-    sequence number are deleted.
+    """Decide which old manifests to delete by choosing the new start of the chain (the floor). Earlier manifests are
+    normally deleted.
 
     Moving the floor requires a commit, so it is moved only if many manifests, or all of the unused ones, can then be
     deleted.

@@ -13,8 +13,8 @@ retains, and those that have not been compared with a later backup to check for 
 deletion that an operator requested on this host overrides this (see `confirmed_marks`). Without a policy, a prune
 refuses by default to delete more than 20% of the backups.
 
-On a replica, a prune does not commit. It deletes only expired archive batches and the objects listed by prunes of the
-original repository.
+On a replica, a prune does not commit. Apart from expired archive batches, it deletes backup data only if a prune of the
+original listed it.
 
 A prune can be interrupted safely: the remaining backups are not affected, and the next prune deletes the rest of the
 listed objects. The audit log records a backup as deleted only after its files have been deleted.
@@ -70,7 +70,7 @@ _ATTEMPTS = 5
 @dataclass(frozen=True, slots=True)
 class ClusterPolicy:
     """The retention policy for the backups of `cluster`, or of all clusters if it is empty. If `copied` is given, only
-    the backups listed in it may be deleted.
+    the backups listed in it may expire.
     """
 
     policy: Policy
@@ -133,7 +133,7 @@ class SweepResult:
     merges: MergeProofs = field(default_factory=lambda: MergeProofs(frozenset()))
     """The verification status of merged data files, which the host should save in its state."""
     waiting: tuple[tuple[str, str], ...] = ()
-    """The ID of each marked backup that was not deleted, paired with the reason."""
+    """The ID of each marked backup that the plan kept, paired with the reason."""
     refused: tuple[str, ...] = ()
     """The files in `locked` that the storage refused to delete even though they are not known to have an object lock."""
 
@@ -206,8 +206,8 @@ def sweep(
     Data files replaced by a merge are deleted only after the merge has been verified. `proven` lists the merges
     verified earlier, and other merges are verified now if this host has a private key.
 
-    A replica is pruned without a signing `key`. Nothing is committed in that case, and only expired archive batches and
-    objects listed by earlier prunes are deleted.
+    A replica is pruned without a signing `key` or a commit. Apart from expired archive batches, its backup data is
+    deleted only if an earlier prune listed it.
 
     May raise `LeaseHeld`, `LeaseLost`, `SigningKeyInvalid`, `RetentionChanged` or an error for a corrupt catalogue.
     """

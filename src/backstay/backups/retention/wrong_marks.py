@@ -51,8 +51,8 @@ def wrong_marks(
 ) -> WrongMarks:
     """Determine why backups are marked for deletion although `policy` retains them.
 
-    A mark is classed as outdated if this host set it, or if this host's previous policy allowed it. Any other mark may
-    be an attack and is classed as disputed.
+    A mark is classed as outdated if this host set it, or if the previous policy explains it (see `_inherited`). Any
+    other mark may be an attack and is disputed.
 
     `kept_by` is a function that returns the marked backups that a given policy retains.
     """

@@ -105,10 +105,10 @@ def _is_scheduled(backups: list[File]) -> bool:
 
 
 def _full_backups(lineage: Path) -> list[File]:
-    """Return the time and size of each full backup in a backup chain, oldest first. `lineage` is the directory that
+    """Return the time and size of each full backup in a backup chain, sorted by day. `lineage` is the directory that
     contains the chain's data files.
 
-    The files are inspected directly, because the repository may belong to another cluster and then cannot be opened.
+    The files are inspected directly, because another cluster's repository cannot be opened.
     """
     paths = (Path(folder, name) for folder, _, names in os.walk(lineage / ObjectClass.BASE.label) for name in names)
     return list(_times_and_sizes(sorted(path for path in paths if not path.name.startswith("."))))
@@ -171,7 +171,7 @@ def _has_link(path: Path) -> bool:
 
 
 def _names_in(folder: Path) -> Iterator[tuple[str, bool]]:
-    """Yield the name of each directory entry and whether it is a directory. Symlinks are not followed."""
+    """Yield up to `_MOST_NAMES` names and whether each is a directory. Symlinks are not followed."""
     with suppress(OSError), os.scandir(folder) as entries:
         for entry in islice(entries, _MOST_NAMES):
             yield entry.name, entry.is_dir(follow_symlinks=False)

@@ -27,7 +27,7 @@ DENIED = frozenset(
     {"AccessDenied", "InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "RequestTimeTooSkewed"}
 )
 KEYS_A_PAGE = 500
-"""The number of keys per listing page, which keeps a response under the size limit even with the longest key names."""
+"""The number of keys per listing page, which keeps a response under the size limit even with long key names."""
 
 
 def virtual_host(bucket: str, service: str) -> str:

@@ -1,6 +1,6 @@
 """A read-only blob store wrapper for dry runs and read-only commands.
 
-Code that uses this wrapper cannot write by mistake, so it does not need a special case for dry runs.
+Code that uses this wrapper cannot write by mistake, because any attempt to write raises an error.
 """
 
 from datetime import datetime

@@ -357,7 +357,7 @@ def _reason(hold: bool, reason: str, tags: tuple[str, ...]) -> str:
 
 def _as_data(new: _NewBackup) -> dict[str, Plain]:
     """Describe the new backup for JSON and YAML output, using stable field names. All fields except `seconds`, `copies`
-    and `failed` refer to the first destination.
+    and `failed` refer to a single destination.
     """
     first = new.backup.first
     stored = new.stored[first.place]

@@ -180,8 +180,8 @@ def _drill_repository(
     """Verify a backup, run a restore test on it and store the signed result. Return the report, a description of the
     backup and any warnings about its health.
 
-    If verification fails, the restore test is skipped and the report records the failure. A missing private key is not
-    reported as a failure, because the backup may be valid. `KeyUnavailable` is raised instead.
+    If verification fails, the report records the failure. A missing private key is not reported as a failure, because
+    the backup may be valid. `KeyUnavailable` is raised instead.
     """
     reports: list[DrillReport] = []
 

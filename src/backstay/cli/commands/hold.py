@@ -285,8 +285,8 @@ def _accept_loss(call: RepositoryCall, cluster: str, at: datetime | None, reason
 def _read_statuses(call: RepositoryCall, cluster: str) -> tuple[list[ClusterStatus], Access]:
     """Return the backup status of each cluster, and the settings for accessing the repositories.
 
-    The clusters are taken from the REPO argument or from backstay.toml. If a cluster is defined in backstay.toml, its
-    status covers all of its repositories.
+    The clusters are taken from the REPO argument or from backstay.toml. If REPO is omitted or listed there, a cluster's
+    status covers all its repositories.
     """
     named = with_entry_of(call.location, call.access).named if call.location else None
     if call.location and named is None:
@@ -372,8 +372,8 @@ def _end_holds(
 def _release_backup(call: RepositoryCall, copies: AllCopies, backup: Backup, reason: str) -> None:
     """Allow a backup to expire without the usual check for data loss.
 
-    A backup is normally kept until a later backup has been compared with it. Raise `Usage` if this backup is being kept
-    for any other reason.
+    A backup is normally kept until a later backup has been compared with it. Raise `Usage` if no copy of this backup
+    can be released.
     """
     refusals = copies.run_on([backup], lambda place, own: _why_not_released(place, own[0], call.now()))
     waiting = only_copies([backup], lambda copy: copy.place in refusals and refusals[copy.place] is None)

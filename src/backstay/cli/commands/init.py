@@ -201,7 +201,7 @@ def _with_existing_keys(
     """Choose which existing keys will be able to decrypt a new repository.
 
     The key that backstay.toml configures for this repository is always included if it exists. The keys from --identity
-    are included unless the user specified a recipient. If this leaves no keys, the keys of the existing setup are
+    are included unless the user specified an online recipient. If this leaves no keys, the existing setup's keys are
     reused.
     """
     named = call.access.named

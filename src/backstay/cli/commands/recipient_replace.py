@@ -185,7 +185,7 @@ def _advice(key: NewKey) -> str:
 
 
 def _remains(plan: ReplacementPlan, results: Mapping[str, Replaced], call: RepositoryCall) -> Iterator[str]:
-    """Yield a warning for each case in which the old keys can still decrypt data or are still needed."""
+    """Yield warnings about cases in which the old keys can still decrypt data or are still needed."""
     for name, result in results.items():
         if result.unopened:
             yield (

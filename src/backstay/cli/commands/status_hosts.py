@@ -38,7 +38,7 @@ class HostStatus:
 
 
 def read_status(session: Session, name: str, cluster: str, verbose: bool) -> HostStatus:
-    """Return the backup status according to the host's backstay.toml. This read-only function runs on the remote host."""
+    """Return the backup status according to the host's backstay.toml. This function runs on the remote host."""
     file = session.host.path(SYSTEM_CONFIGURATION)
     if not file_status.exists(file):
         return HostStatus(
@@ -57,8 +57,8 @@ def read_status(session: Session, name: str, cluster: str, verbose: bool) -> Hos
 def show_hosts(call: Call, host_names: str, cluster: str) -> int:
     """Print the status of the hosts and return the exit status.
 
-    If any host has a problem, print a row for each host and the full status of the first affected host. Otherwise,
-    print the full status of one host. With -v, print the full status of every host.
+    Print the full status of one host, preferably one with a problem. If any host has a problem, also print a row for
+    each host. With -v, print the full status of every host.
     """
     refuse_other_options(("--cluster",))
     verbose = call.reporting.verbose

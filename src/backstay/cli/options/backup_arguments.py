@@ -68,8 +68,8 @@ class AskedState(NamedTuple):
 
 
 class RepositoryArgument(CompletedArgument):
-    """The REPO argument. If `takes_first` is true, an omitted argument defaults to the first configured repository,
-    even if that repository does not store the backups of every cluster.
+    """The REPO argument. If `takes_first` is true, an omitted argument can fall back to the first configured
+    repository, even if it does not store the backups of every cluster.
     """
 
     def __init__(self, *args: Any, takes_first: bool = False, **attributes: Any) -> None:

@@ -118,8 +118,8 @@ class RepositoryCall(Call):
         return choice
 
     def all_copies(self, cluster: str = "") -> AllCopies:
-        """Return the backup destination that the user specified, or otherwise all destinations in backstay.toml. They
-        are writable only if the command modifies repositories and this is not a dry run.
+        """Return the backup destination that the user specified, or otherwise the destinations in use in backstay.toml.
+        They are writable only if the command makes changes and this is not a dry run.
         """
         return AllCopies(self.location, self.access, self.reporting, cluster=cluster, may_write=self.is_change)
 

@@ -1,9 +1,9 @@
 """Decorators for options shared by many commands. Each one adds its options and passes a single argument to the command
 function.
 
-Options that etcdctl accepts in any position are also accepted before the command name, because `shared_parameters` adds
+Most options that etcdctl accepts in any position also work before the command name, because `shared_parameters` adds
 them to every group as hidden options. Their values are collected in the click context and resolved when the command
-starts, so the last value on the command line wins.
+starts, so the last value given normally wins.
 
     @connection_options    -> connection: ConnectionSettings
     @output_options        -> output: Format         (-o/--output, also -w)

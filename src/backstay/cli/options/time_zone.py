@@ -27,7 +27,7 @@ _PASSWORD_IN_URL = re.compile(r"(?<=://)[^/@:]*:[^/@]*@")
 
 
 def require_zones(ctx: click.Context, words: Sequence[Word], written: Sequence[str]) -> None:
-    """Raise `Usage` if a time on the command line has an ambiguous time zone. The parameters listed in `written` are
+    """Raise `Usage` if the time of a restore point has an ambiguous time zone. The parameters listed in `written` are
     not checked, because their values are output paths.
     """
     for value, time in _possible_times(ctx, written):

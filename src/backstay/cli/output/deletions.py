@@ -18,7 +18,7 @@ def deletions_text(cluster: ClusterStatus, *, verbose: bool) -> str:
     """Describe the largest deletions of Kubernetes objects in a cluster, or all deletions if `verbose` is set.
     Deletions that the cluster status already reports as events are not repeated.
 
-    The result is empty if there are no deletions and etcd was reachable.
+    The result is empty if etcd was checked and there are no deletions.
     """
     if (summary := cluster.deletions) is None:
         return ""

@@ -1,8 +1,8 @@
 """Wraps text to the terminal width without breaking commands, timestamps or numbers with units.
 
 Inside a `fitted()` block, tables, label-value pairs and paragraphs are fitted to the terminal. If BACKSTAY_HOST_ROOT is
-the current directory, as in a lab, paths below it are printed as relative paths. Output to files and pipes is neither
-wrapped nor shortened.
+the current directory, as in a lab, paths below it are printed as relative paths. Output to files and pipes is normally
+left unchanged.
 """
 
 import os
@@ -65,7 +65,7 @@ def is_screen() -> bool:
 
 
 def from_here(text: str) -> str:
-    """Rewrite paths in `text` as relative paths if the host root is the current directory."""
+    """On a terminal, make paths in `text` relative if the host root is the current directory."""
     return text.replace(_here.get(), "") if _here.get() else text
 
 
@@ -83,7 +83,7 @@ def paragraph(text: str, *, indent: str = "  ") -> str:
 
 
 def wrapped_lines(text: str) -> str:
-    """Wrap each line of `text` separately with a hanging indent. Command lines are not wrapped."""
+    """Wrap each line of `text` with a hanging indent, except indented backstay commands."""
     return "\n".join(
         from_here(line)
         if _COMMAND_LINE.match(line)

@@ -70,7 +70,7 @@ class Reporting:
     def watch(self) -> Progress:
         """Return a progress reporter for a long operation.
 
-        It prints a JSON line per phase if the output or log format is JSON, and otherwise draws a bar if stderr is a
+        It prints a JSON line per phase with `-o json` or JSON logging, and otherwise draws a bar if stderr is a
         terminal. --quiet and --progress override this.
         """
         display = self._display()

@@ -1,8 +1,8 @@
 """Prepares text for terminals: escapes control characters in data so that they cannot move the cursor, and colours
 severity labels.
 
-All output passes through `escape` before colours are added, including results (`result.py`), messages (`reporter.py`)
-and long lists (`Printed`, `painted`). Data formats are written unchanged to files and pipes. `ctl` does not escape its
+Most output passes through `escape` before it is coloured, including results (`result.py`), messages (`reporter.py`) and
+long lists (`Printed`, `painted`). Data formats are written unchanged to files and pipes. `ctl` does not escape its
 stdout because that output must match etcdctl's.
 """
 

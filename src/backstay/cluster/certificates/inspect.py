@@ -174,7 +174,7 @@ def _bytes(path: Path) -> bytes:
 
 
 def usages_of(certificate: x509.Certificate) -> tuple[str, ...]:
-    """Return the certificate's permitted usages: any of `signs` (for a CA), `server` and `client`."""
+    """Return the certificate's declared usages: any of `signs` (for a CA), `server` and `client`."""
     found = []
     with contextlib.suppress(x509.ExtensionNotFound):
         if certificate.extensions.get_extension_for_class(x509.BasicConstraints).value.ca:

@@ -17,8 +17,8 @@ CERTIFICATE_MODE = 0o644
 
 
 def write_certificates(plan: PkiPlan, disk: Disk, entropy: Entropy) -> None:
-    """Write the files in `plan`. Raise `TargetExists` if another process creates one of them first; other write errors
-    are propagated.
+    """Write the files in `plan`. Raise `TargetExists` if another process creates a certificate first. Other errors are
+    propagated.
     """
     issuer: Issuer | None = None
     by_name = {planned_certificate.name: planned_certificate for planned_certificate in plan.certificates}

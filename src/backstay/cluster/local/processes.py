@@ -1,4 +1,4 @@
-"""Starts, identifies and stops the member processes of a local cluster, which outlive the command that started them.
+"""Starts, identifies and stops the member processes of a local cluster, which normally outlive the backstay command.
 
 A process is identified by its PID, start time and boot ID, so a reused PID is never signalled. A pidfd ensures that the
 signal reaches the process that was checked. The identity is stored in a file such as `DIR/1.process.json`:

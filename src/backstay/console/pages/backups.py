@@ -57,8 +57,8 @@ class Kept(NamedTuple):
     label: str
     value: str
     share: float | None
-    """The value as a fraction of its limit. For the row about repositories, this is the fraction that are accessible.
-    None if no objective is configured.
+    """The value as a fraction of its limit, capped at 1. For the row about repositories, this is the fraction that are
+    accessible. None if there is no limit.
     """
     details: str
 

@@ -82,7 +82,7 @@ class Difference(NamedTuple):
 class Comparison(NamedTuple):
     """The result of comparing two states. `namespaces` maps each deleted namespace to its deletion time, if known.
 
-    `short_lived` lists the objects that were both created and deleted between the two states.
+    `short_lived` lists unowned objects that were both created and deleted between the states.
     """
 
     differences: tuple[Difference, ...]
@@ -303,8 +303,8 @@ def _marked_at(objects: Objects, key: bytes, since: Revision) -> Moments | None:
 def _when(found: Moments | None, first: Moment, last: Moment) -> str:
     """Return a sentence that states when a deletion occurred, or an empty string if this is unknown.
 
-    The time comes from the first timestamp stored in etcd after the deletion. If there is no such timestamp, a range is
-    estimated with the help of the times of the two compared states.
+    The time is the `deletionTimestamp` or the first timestamp stored after the deletion. If there is neither, a range
+    is estimated with the help of the times of the two compared states.
     """
     if found is not None and (time := read_stamp(found.before)) is not None:
         return f"On {full_moment(time)}. "

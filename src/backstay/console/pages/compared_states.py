@@ -14,14 +14,14 @@ from backstay.text.values import Revision
 
 _MOST_COMPARED = 1500
 """The default number of writes to go back when the console compares a file with an earlier revision of the same file.
-It is used only if the file's history contains no deletions.
+It is used only if no incident is found in the file's history.
 """
 
 
 def compared_states(visit: Visit) -> tuple[Moment, Moment] | None:
     """Return the older and newer state specified in the URL, or None if the source has only one state.
 
-    Raise `RedirectRequired` if the URL does not specify two different states in chronological order.
+    Raise `RedirectRequired` if the URL must change, for example because the states are out of order.
     """
     if not (visit.given("from") or visit.given("to") == LIVE):
         _redirect_to_default(visit)

@@ -1,4 +1,4 @@
-"""The page for one key at a point in time, showing its value next to the previous value, and all of its versions."""
+"""The page for one key at a point in time, showing its value next to the previous value, and its known versions."""
 
 import functools
 from collections.abc import Callable, Sequence

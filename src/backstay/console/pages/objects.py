@@ -167,8 +167,8 @@ def _since(visit: Visit, namespace: str) -> str:
 
 
 def _listing_words(visit: Visit, kind: str) -> Words:
-    """Return the CLI command that prints the same list. The result is empty if the page lists cluster-scoped objects of
-    all kinds, because there is no equivalent command.
+    """Return the CLI command that corresponds to the list. The result is empty if the page lists cluster-scoped objects
+    of all kinds, because there is no such command.
     """
     if not kind and visit.given("ns") == WITHOUT_NAMESPACE:
         return ()
@@ -189,9 +189,7 @@ def _plural(resource: Resource) -> str:
 
 
 def _namespaces(visit: Visit, found: Mapping[Identity, int], resource: Resource | None, chosen: str) -> list[Facet]:
-    """Return the namespace filter links: one for all namespaces, followed by one for each namespace that has objects in
-    `found`.
-    """
+    """Return the namespace filter links: one for all namespaces, then one for each namespace with matching objects in `found`."""
     counts: Counter[str] = Counter({chosen: 0} if chosen else {})
     for identity, count in found.items():
         if is_about(identity, resource, ""):
@@ -212,7 +210,7 @@ def _namespaces(visit: Visit, found: Mapping[Identity, int], resource: Resource 
 def _kinds(
     visit: Visit, state: State, found: Mapping[Identity, int], resource: Resource | None, namespace: str
 ) -> list[tuple[str, list[Facet]]]:
-    """Return a filter link for each kind that has objects in `found`, grouped by category. The API group is shown if
+    """Return filter links for the kinds that `found` has in `namespace`, grouped by category. The API group is shown if
     two kinds have the same name.
     """
     chosen = resource.group_resource if resource is not None else ""

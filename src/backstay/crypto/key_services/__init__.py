@@ -4,7 +4,7 @@ specified as a recipient in one of these forms:
     vault:https://vault.example.org:8200/transit/backstay     address, engine mount and key name
     aws-kms:arn:aws:kms:eu-central-1:111122223333:key/...     the ARN of a key or alias
 
-The service wraps and unwraps one key per day (the epoch key, encoded as 65 bytes) and logs each request. It does not
+The service wraps and unwraps each host's daily epoch keys (encoded as 65 bytes) and logs each request. It does not
 receive backups or store these keys. Every call is bound to the repository ID and the epoch, so that one wrapped key
 cannot be substituted for another.
 

@@ -17,9 +17,7 @@ _OWN_CONNECTION = (("grpc.use_local_subchannel_pool", 1),)
 
 
 def call(endpoint: str, method: str, request: bytes, timeout_seconds: float) -> bytes:
-    """Call a KMS plugin method and return the response, or raise `KmsPluginFailed`. Calls are rare, so each one opens a
-    new connection.
-    """
+    """Call a KMS plugin method and return the response, or raise `KmsPluginFailed`. Each call opens a new connection."""
     try:
         with grpc.insecure_channel(_target(endpoint), _OWN_CONNECTION) as channel:
             unary: grpc.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary(method)

@@ -1,7 +1,7 @@
 """Probes that read backups to find the largest keys and to detect whether the running etcd has lost data.
 
 Backups taken by this host are compared with etcd using their recorded revisions and hashes. Any other snapshot file on
-the host could belong to a different cluster, so it is used only if one of these conditions is met:
+the host could belong to a different cluster, so it is evidence of data loss only in these cases:
 
 * The file contains this host's CA certificate.
 * etcd is empty, and the file's metadata identifies this cluster.
@@ -49,7 +49,7 @@ LARGE_BYTES = 512 << 10
 
 
 def verify_named(facts: Facts, unpacking: Unpacking | None) -> tuple[tuple[Path, Survey], ...]:
-    """Verify every file in the `--backups` directories. Other directories receive only the quick check in `backup_files`."""
+    """Verify the snapshots in the `--backups` directories. Other directories receive only the quick check in `backup_files`."""
     folders = (path for path in facts.named_backups if not is_below(path, facts.silent_mounts) and has_snapshots(path))
     silent = replace(unpacking or Unpacking(), progress=SilentProgress())
     return tuple((folder, with_hashes_compared(survey([folder], silent, facts.now))) for folder in folders)

@@ -39,8 +39,8 @@ included in backups.
 def lost_keys(
     facts: Facts, report: AssessmentReport | None, given_up: Collection[str], read_backups: ReadBackups
 ) -> LostKeys | None:
-    """Return the encryption keys that are, or are suspected to be, missing from the API server's
-    EncryptionConfiguration. Return None if there are none.
+    """If an encryption key may be missing from the API server's EncryptionConfiguration, return the affected values.
+    Return None if no problem is found.
     """
     if not facts.serves or facts.api_server is None or facts.discovery is None or facts.options is None:
         return None
@@ -74,7 +74,7 @@ def _compare(
     host: HostKeys, present: str, stored: Sequence[EncryptedValue], read_backups: ReadBackups
 ) -> LostKeys | None:
     """Return the encryption keys that are needed for the values in etcd (`stored`) but are missing from the current
-    EncryptionConfiguration (`present`). Return None if all values can be decrypted correctly.
+    EncryptionConfiguration (`present`). Return None if there is nothing to repair.
     """
     values = [value for value in stored if label_of(value.item.value).startswith(_LOCAL_KEYS)]
     plain = [value for value in stored if not label_of(value.item.value)]

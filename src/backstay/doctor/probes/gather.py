@@ -63,7 +63,7 @@ _ENCRYPTION_SECONDS = 60.0
 is done only if a key may be missing.
 """
 _WAITING_TYPES = ("notify", "notify-reload", "forking", "oneshot", "dbus")
-"""The values of `Type=` for which systemd waits for a signal from the service before it considers the unit started."""
+"""The values of `Type=` for which systemd waits for the service before it considers the unit started."""
 
 type _Running = dict[str, Probe[Any]]
 """Running probes, keyed by the name of the fact that each one determines."""
@@ -107,7 +107,7 @@ class Search:
     seen: tuple[Survivor, ...] = ()
     takes_vitals: bool = False
     backup_times: tuple[float, ...] | None = None
-    """The start times of recent backups, or None if the cluster has no change archive."""
+    """The start times of recent backups, or None if no change archive is known."""
     samples: tuple[Sample, ...] = ()
     accepted_codes: tuple[str, ...] = ()
 

@@ -56,7 +56,7 @@ def with_last_end(facts: Facts, host: Host) -> Facts:
 
 
 def api_server_log(host: Host, unit: str) -> Log | None:
-    """Return the tail of the API server's log from its systemd `unit` or its static pod, or None if there is no log."""
+    """Return the tail of the API server's log from its systemd `unit` or its static pod, or None if the pod has no log."""
     if unit:
         restarts = host.units.restarts(unit) if host.units is not None else 0
         return parse_log(f"the {unit} journal", host.journal(unit), restarts=restarts)

@@ -322,8 +322,8 @@ def _why_not_started(host: Host, installation: Installation) -> str:
 
 
 def change_times(etcd: Installation) -> dict[Path, float]:
-    """Return the last change time, as a Unix timestamp, of each of etcd's configuration files and certificates and of
-    its binary.
+    """Return the last change times, as Unix timestamps, of etcd's certificates, its binary and, normally, its
+    configuration files.
     """
     # Ignore a container's configuration files, because Docker rewrites them whenever the container exits.
     settings = () if etcd.container else etcd.sources
@@ -395,7 +395,7 @@ def _has_other_cgroup_driver(host: Host) -> bool:
 
 
 def _api_server(facts: Facts, found: EtcdHost, files: HostFiles) -> ApiServerFacts | None:
-    """Return the facts about this host's API server, or None if there is no API server or it uses a different etcd."""
+    """Return the facts about this host's API server, or None if there is none or it seems unrelated to this etcd."""
     is_running, etcd = bool(facts.processes_of(API_SERVER)), found.chosen
     if (
         etcd is not None

@@ -54,8 +54,8 @@ LATE_SECONDS = 1.5
 type HealthCheck = Callable[[ConnectionOptions, Clock], tuple[EndpointHealth, ...]]
 
 _STARTED = (InstallationKind.STATIC_POD, InstallationKind.SYSTEMD, InstallationKind.CONTAINER)
-"""The kinds of installation in which a supervisor, such as the kubelet or systemd, starts etcd. An installation of any
-other kind may be no more than leftover files.
+"""The kinds of installation for which other etcd instances on this host are assessed. An installation of any other kind
+may be no more than leftover files.
 """
 
 
@@ -253,7 +253,7 @@ def _of_last_recovery(host: Host, clock: Clock) -> tuple[Member, ...]:
 
 
 def _elsewhere(members: Iterable[Member], etcd: Installation, without: Iterable[Member]) -> list[Member]:
-    """Return the `members` that are on other hosts and not in `without`, omitting duplicates. Entries with the same
+    """Return the `members` other than this member and those in `without`, omitting duplicates. Entries with the same
     name or address are treated as the same member.
 
     Learners that have never started are omitted because they have neither data nor a vote.

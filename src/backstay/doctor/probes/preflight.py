@@ -15,7 +15,7 @@ from backstay.runtime.clock import Clock
 
 
 def refusal_of_recover(facts: Facts, host: Host, clock: Clock) -> Refusal | None:
-    """Return the reason why `sudo backstay recover` would refuse to run on this host, or None if it would not."""
+    """Return the reason why `sudo backstay recover` would refuse to run on this host, or None if none is known."""
     if not _is_stopped_by_recover(facts, host):
         return None
     last = last_recovery(host, clock, facts.selected_dir)
@@ -30,8 +30,8 @@ def refusal_of_recover(facts: Facts, host: Host, clock: Clock) -> Refusal | None
 
 
 def _is_stopped_by_recover(facts: Facts, host: Host) -> bool:
-    """Check whether `recover` would stop etcd on this host itself. It does not do so in these cases:
-    * a Kubernetes distribution, for which it only prints instructions
+    """Check whether to run the preflight checks of `recover` on this host. They are skipped for:
+    * a Kubernetes distribution, which normally uses its own restore procedure
     * a new host, which has nothing to stop
     * StatefulSet pods, which are assessed together
     """

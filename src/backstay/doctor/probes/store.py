@@ -299,7 +299,7 @@ def _content(path: Path) -> bytes:
 
 
 def _in_raft_snapshot(snap: Path) -> History:
-    """Return the v2 API keys in the latest valid Raft snapshot, which is the one that etcd would load."""
+    """Return the v2 API keys in the latest valid Raft snapshot, which etcd would normally load."""
     for path in sorted(file_status.glob(snap, "*.snap"), reverse=True):
         try:
             return History(v2_keys=raft_snapshot.custom_content(raft_snapshot.decode_file(path.read_bytes()).data))

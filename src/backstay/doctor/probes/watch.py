@@ -1,5 +1,5 @@
-"""Collect the facts needed for the periodic health check in `backstay run`. Unlike `gather`, this module does not read
-etcd's data or ask members to compute a hash.
+"""Collect the facts for the periodic health check in `backstay run`. Unlike `gather`, this module does not read etcd's
+data files or ask members to compute a hash.
 """
 
 import contextlib
@@ -63,8 +63,8 @@ def gather_for_watch(
 
 
 def marked_facts(facts: Facts, host: Host) -> list[Cell]:
-    """Return the readings that `doctor` would highlight as unusual, for inclusion in an alert. etcd's log and the
-    container runtime are queried here, so that they are read only when these details are needed.
+    """Return the readings that `doctor` would highlight as unusual, for inclusion in an alert. The container runtime
+    and the log of a stopped etcd are queried here, so that they are read only when needed.
     """
     if facts.installation is not None and not facts.etcd_processes:
         facts = replace(facts, log=read_log_in_time(host, facts.installation))
@@ -73,8 +73,8 @@ def marked_facts(facts: Facts, host: Host) -> list[Cell]:
 
 
 def compare_members(facts: Facts, state: Path, clock: Clock) -> HashHistory:
-    """Check whether the voting members have the same data by comparing the hashes that they stored at the second most
-    recent compaction. Add the result to this host's record of such comparisons, and return that record.
+    """Check whether the voting members have the same data by comparing the hashes that they stored at an earlier
+    compaction. Add the result to this host's record of such comparisons, and return that record.
     """
     if facts.options is None or facts.live is None or not facts.live.statuses:
         return HashHistory()

@@ -1,4 +1,4 @@
-"""Repairs that `doctor` previews before applying and can undo later. Repairs do not delete files.
+"""Repairs that `doctor` previews, applies and can usually undo. Repairs do not delete files.
 
 * `steps` defines a repair as a list of typed steps, which are idempotent and mostly reversible.
 * `settings` turns flag changes into file edits and validates them by parsing the result as etcd would.

@@ -1,10 +1,10 @@
 """Apply a repair and verify the result.
 
 * Refuse to proceed if a component that has to be restarted might not start again.
-* Record the steps, everything they overwrite, and etcd's current keys. If etcd is serving requests, also save a
-  snapshot.
+* Record the steps and everything they overwrite. If they affect etcd, also record its keys and, if it is healthy, save
+  a snapshot.
 * Run the steps.
-* Wait for etcd and compare its keys with the recorded ones.
+* If etcd is affected, wait and compare its keys.
 * Undo the steps if one of them failed, if etcd is in a worse state than before, or if the repaired component does not
   work and there is no other explanation.
 
@@ -76,7 +76,7 @@ class RepairResult(StrEnum):
 
     REPAIRED = "repaired"
     APPLIED = "applied"
-    """The changes were kept, but the repaired component does not work yet because of an unrelated problem."""
+    """The changes were kept, but the repaired component does not work yet, usually for an unrelated reason."""
     UNDONE = "undone"
     NOT_UNDONE = "not-undone"
     """The undo was incomplete: a step could not be reverted, or etcd was serving requests before the repair and no longer is."""
@@ -155,8 +155,8 @@ class Executor:
             return self._run(journal)
 
     def undo(self) -> RepairReport:
-        """Undo the last repair. Raise `StartPrevented` if a component might not restart, or `RepairRefused` if one of
-        the repaired files has been modified since.
+        """Undo the last repair. This may raise `StartPrevented` if a component might not restart, or `RepairRefused` if
+        a rewritten file has since changed.
         """
         with exclusive(self.machine.host, self.machine.disk, has_driver=self.has_driver):
             journal = self.last()
@@ -327,8 +327,8 @@ class Executor:
         return RepairReport(state=RepairResult.UNDONE, proof=why, journal=journal.path)
 
     def _judge(self, journal: RepairJournal, facts: Facts) -> tuple[RepairResult, str]:
-        """Assess a repair by comparing etcd's state before and after it. If the result is `UNDONE`, the caller must
-        roll the repair back.
+        """Assess a repair by comparing etcd's state before and after it. If the result is `UNDONE`, the caller normally
+        rolls it back.
         """
         before = journal.known_keys
         if not facts.serves and journal.served:

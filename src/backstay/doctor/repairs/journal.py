@@ -50,7 +50,7 @@ class RepairJournal(Journal):
         record this.
         """
         self.data_dir: str | None = plan.get("data_dir")
-        """The data directory of the repaired etcd, if the host has several instances."""
+        """The data directory of the repaired etcd, if needed to identify the instance."""
 
     @property
     def is_open(self) -> bool:

@@ -2,8 +2,8 @@
 file.
 
 Settings can be written in too many ways to know the right edit in advance. This module therefore tries small edits in
-memory, parses the result with the normal discovery code, and keeps an edit only if exactly the intended setting
-changed. Comments and formatting are preserved. If no edit passes, no repair is offered.
+memory, parses the result with the normal discovery code, and keeps an edit only if it has the intended effect. Comments
+and formatting are preserved. If no edit passes, no repair is offered.
 
 Templates such as Docker Compose files cannot be verified in this way, so they are edited only where there is a single
 match.

@@ -1,4 +1,4 @@
-"""Repairs represented as data: lists of typed steps, each of which records the state before and after.
+"""Repairs represented as data: lists of typed steps, each of which describes a single change.
 
 This allows a step to be previewed, written to the journal and undone by another process. Because a step can be
 interrupted at any point, `apply` and `undo` are idempotent, and `undo` works even if `apply` has not run.
@@ -532,7 +532,7 @@ class RemoveLearner(Step):
 
 @dataclass(frozen=True)
 class Promote(Step):
-    """A step that promotes a learner through the voting member at `url`, unless the learner's data differs from the cluster's."""
+    """A step that promotes a learner through the voting member at `url`, unless its data is found to differ from the cluster's."""
 
     member: int
     url: str

@@ -1,5 +1,5 @@
-"""The fact sheet: a table of everything that `doctor` observed, with the same rows in every case. It is built by pure
-functions, is not filtered by the rules, and does not identify a cause.
+"""The fact sheet: a table of what `doctor` observed, with the same rows in every case. It is built by pure functions,
+is not filtered by the rules, and does not identify a cause.
 
 * `cells` defines the rows and a serialisable sheet that can be sent between hosts.
 * `collector` builds the sheet from one host's facts.

@@ -42,7 +42,7 @@ class Cell:
 
 @dataclass(frozen=True, slots=True)
 class FactSheet:
-    """A table of facts with at most one cell per row and member. A cell is absent if its value could not be read."""
+    """A table of facts with at most one cell per row and member. A cell is absent if there is nothing to show."""
 
     cells: tuple[Cell, ...] = ()
 

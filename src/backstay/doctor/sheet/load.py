@@ -22,7 +22,7 @@ _ADVISED_SYNC_SECONDS = 0.01
 
 
 def load_cells(member: Vitals, members: Sequence[Vitals]) -> list[Cell]:
-    """Return the load cells for one member. Each value is labelled with its time period, where `now` means the few
+    """Return the load cells for one member. Most values are labelled with a time period, where `now` means the few
     seconds that `doctor` observed.
     """
     if member.reading is None:

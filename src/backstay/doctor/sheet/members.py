@@ -202,8 +202,8 @@ def _add_connections(draft: CellDraft, member: Vitals, facts: Facts) -> None:
 def _add_lost_connections(draft: CellDraft, member: Vitals, facts: Facts) -> None:
     """Add the member's lost peer connections and failed peer messages to the cell.
 
-    Lost connections are shown only if the cluster has a current symptom or an unhealthy member. Connections that were
-    lost during a restart are always ignored.
+    Lost connections are shown only if the cluster has a current symptom or an unhealthy member. Those lost before a
+    running member last started are ignored.
     """
     is_unusual = any(one.course is not Course.OVER for one in find_symptoms(facts.vitals))
     is_unusual = is_unusual or any(health.problem is not None for health in _asked(facts))

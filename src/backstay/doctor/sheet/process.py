@@ -149,7 +149,7 @@ def _misses_etcd(etcd: Installation) -> bool:
 
 
 def _kubelet_words(facts: Facts) -> str:
-    """Return the kubelet's most recent error about etcd, or its last error of any kind if the kubelet is not running."""
+    """Return a recent kubelet error about etcd, or the kubelet's last error of any kind if it is not running."""
     if facts.probe_failure:
         return f"kubelet: {quoted(facts.probe_failure)}"
     log = facts.kubelet_log

@@ -13,8 +13,8 @@ _ONLY_EFFECTS = ("quorum-lost", "member-unreachable", "etcd-not-running", "host-
 
 
 def is_needed(sheet: FactSheet, fault: Fault | None, *, cause: str, decision: str, next_command: str) -> bool:
-    """Check whether the fact sheet should be displayed. It is omitted if everything is healthy, or if `doctor` has a
-    confirmed cause and a remedy.
+    """Check whether the fact sheet should be displayed. It is normally omitted if everything is healthy or `doctor` has
+    a confirmed cause and a remedy.
     """
     if not sheet.cells:
         return False
@@ -35,7 +35,7 @@ def step_beside(sheet: FactSheet, command: str) -> str:
 
 
 def reads_log(command: str) -> bool:
-    """Check whether `command` only prints the tail of a log. Text in a trailing shell comment is ignored."""
+    """Check whether `command` prints the tail of a log. Text in a trailing shell comment is ignored."""
     return _READS_A_LOG.match(command) is not None
 
 

@@ -29,8 +29,8 @@ def _kubectl(facts: Facts) -> KubectlResult | None:
 def locked_out(facts: Facts, proof: Finding) -> Advice:
     """Return the advice for administrators who are locked out.
 
-    The suggested commands use kubeadm's super-admin.conf, which works without a role binding. Restoring the binding
-    from a backup is safe because only missing objects are created.
+    The kubectl commands use kubeadm's super-admin.conf, which works without a role binding. Restoring the binding from
+    a backup is safe because only missing objects are created.
     """
     result = _kubectl(facts)
     assert result is not None

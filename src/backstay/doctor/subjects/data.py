@@ -365,7 +365,7 @@ def elsewhere(facts: Facts, proof: Finding) -> Advice:
 def data_unmounted(facts: Facts, proof: Finding) -> Advice:
     """Handle a data directory that is not mounted from the host.
 
-    Changing any setting replaces the container and discards its data, so a member that has no backup is advised to save
+    Changing a setting replaces the container and discards its data, so a member without a backup may be advised to save
     a snapshot first.
     """
     meant = _unmounted_store(facts)

@@ -85,7 +85,7 @@ def mounts(facts: Facts) -> Iterator[Finding]:
 
 @check("space", "free space and inodes on the data and backup disks")
 def space(facts: Facts) -> Iterator[Finding]:
-    """Check the free space and inodes on each disk that etcd or its backups use."""
+    """Check etcd's disks for free space and inodes, and backup disks for space."""
     if facts.disk_error:
         yield DISK_FAILING.at(f"data directory {facts.data_dir}", facts.disk_error)
     for disk in facts.disks:

@@ -75,8 +75,8 @@ def masks(facts: Facts) -> Iterator[Finding]:
 
 @check("probes", "anything that doctor could not determine")
 def probes(facts: Facts) -> Iterator[Finding]:
-    """Report everything that doctor could not determine. Each item is reported as a warning, so that doctor exits with
-    status 0 only if all checks ran.
+    """Report the facts that are recorded as unknown. Each one is reported as a warning, so that doctor does not exit
+    with status 0 in that case.
     """
     for unknown in facts.unknowns:
         remedy = (

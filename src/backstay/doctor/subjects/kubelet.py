@@ -143,7 +143,7 @@ def _without_manifest_and_data(facts: Facts) -> Decision:
 
 
 def _guard_of_lost_data(facts: Facts) -> Advice | None:
-    """If there is evidence that this host once had etcd data, return advice on how to prevent etcd from creating a new
+    """If there is evidence that the cluster has had data, return advice on how to prevent etcd from creating a new
     cluster.
 
     Without such evidence, no advice is given, because this may be a new host on which `kubeadm init` is waiting for

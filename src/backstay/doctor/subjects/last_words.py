@@ -61,8 +61,8 @@ _NEWEST = 200
 def etcd_log(facts: Facts) -> Iterator[Finding]:
     """Search etcd's log for the cause of a failure.
 
-    Report the latest line that matches a known cause. If there is none, report recurring problems, such as slow writes
-    or elections, or the latest error. If the cluster is healthy, only check whether signals have been terminating etcd.
+    Report a known cause, normally the latest one. If there is none, report recurring problems, such as slow writes or
+    elections, or the latest error. If the cluster is healthy, only check whether signals have been terminating etcd.
     """
     if not isinstance(log := facts.log, Log):
         return

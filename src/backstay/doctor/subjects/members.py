@@ -367,7 +367,7 @@ begun_apart = rule(Link.MEMBER, "data-apart", BEGUN_APART, explains=(CLUSTER_MIS
 
 def _list_of_the_cluster(facts: Facts) -> str:
     """Return the correct `--initial-cluster` for a member that was added but has never started. The result is empty for
-    other members, or if the flag is already correct.
+    other members, or if the flag would not change.
 
     etcd compares only the peer URLs. The names are arbitrary, but they must be unique and the local member's name must
     match `--name`.

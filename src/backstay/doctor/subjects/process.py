@@ -125,8 +125,8 @@ def machine(facts: Facts) -> Iterator[Finding]:
 
 
 def _why_down(facts: Facts) -> str:
-    """Return the summary for an etcd that is not running when no rule has identified the cause. The summary includes
-    etcd's last error, if any.
+    """Return the summary for an etcd that is not running when no rule has identified the cause. The summary may include
+    etcd's last error.
     """
     if facts.is_pod and not facts.kubelet_runs:
         return "etcd is not running because the kubelet is not running"

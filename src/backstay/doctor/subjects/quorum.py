@@ -214,8 +214,7 @@ def lost(facts: Facts, proof: Finding) -> Advice:
 def added_member_is_missing(facts: Facts, proof: Finding) -> Advice:
     """Advise starting the newly added member to restore quorum.
 
-    This cannot work if the local member's peer URL is localhost. In that case, advise continuing without the new
-    member.
+    If it cannot connect because the local member's peer URL is localhost, the advice may be to continue without it.
     """
     new = _unstarted(facts)
     host, is_alone = next(iter(new.values())), all(peer.name in new for peer in facts.peers)
@@ -278,7 +277,7 @@ def _is_dialled_by_api_server(facts: Facts) -> bool:
 
 @rule(Link.MEMBER, "member-unreachable", MEMBER_UNREACHABLE, role=_role_of_silence)
 def unreachable(facts: Facts, proof: Finding) -> Advice:
-    """Return the advice for an unreachable member. Whether the member is running can only be determined on its own host."""
+    """Return the advice for an unreachable member, which usually has to be examined on its own host."""
     is_local = facts.options is not None and all(is_loopback(endpoint.host) for endpoint in facts.options.endpoints)
     if is_local and facts.repositories and facts.installation is None and facts.own_answer is None:
         if _has_lost_its_files(facts):
@@ -295,7 +294,7 @@ def unreachable(facts: Facts, proof: Finding) -> Advice:
 
 
 def _has_lost_its_files(facts: Facts) -> bool:
-    """Check whether the kubelet has no manifests and `backstay.toml` refers to certificates that no longer exist."""
+    """Check whether this host has no etcd installation and the configured client certificate is missing."""
     return facts.discovery is not None and is_new(facts.discovery) and facts.lacks_credentials
 
 
@@ -357,7 +356,7 @@ def _summary_of_divergence(facts: Facts) -> str:
 
 @rule(Link.MEMBER, "members-diverged", HASHES_DIFFER, ALARM_CORRUPT, summary=_summary_of_divergence)
 def diverged(facts: Facts, proof: Finding) -> Advice:
-    """Return the advice for members with inconsistent data. The operator must decide which data is correct."""
+    """Return the advice for members with inconsistent data, or for an active CORRUPT alarm."""
     if proof.code == HASHES_DIFFER.code:
         return recovery.restore(facts)
     if _have_same_data(facts):

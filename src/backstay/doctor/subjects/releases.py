@@ -166,8 +166,8 @@ def upgrade(facts: Facts) -> Iterator[Finding]:
 
 
 def _unsafe_origin(release: str) -> Iterator[Finding]:
-    """Yield a warning for each known bug that makes it unsafe to upgrade from the etcd version `release`. When no
-    upgrade is being checked, these bugs have only the severity `NOTE`.
+    """Yield a warning if the etcd version `release` is too old for a safe upgrade to the next minor version. When no
+    upgrade is being checked, this has only the severity `NOTE`.
     """
     version = version_numbers(release)
     for defect in DEFECTS:

@@ -118,8 +118,8 @@ def clock(facts: Facts) -> Iterator[Finding]:
 
 
 def are_valid(facts: Facts) -> bool:
-    """Check whether all certificates on this host are readable and valid. If so, a TLS error in the log is caused by
-    the remote side.
+    """Check whether all certificates on this host are readable and valid. If so, a TLS error in the log usually has a
+    remote cause.
     """
     found = (finding for certificate in facts.certificates for finding in check_certificate(certificate, facts.now))
     is_unusable = any(_lacks_client_usage(certificate, facts) for certificate in facts.certificates)
@@ -228,8 +228,8 @@ def expired(facts: Facts, proof: Finding) -> Advice:
     CERTIFICATE_USAGE,
 )
 def wrong(facts: Facts, proof: Finding) -> Advice:
-    """Return advice to reissue the invalid certificates. If all certificates on this host are valid, advise checking
-    that the hosts trust the same CA instead.
+    """Return advice to reissue the invalid certificates. If there are none and etcd has a peer CA, advise checking that
+    the hosts trust the same CA.
     """
     codes = {kind.code for kind in wrong.proven_by}
     broken = [
@@ -351,8 +351,8 @@ def _signed_again(facts: Facts, proof: Finding, broken: list[CertificateFile], *
 
 
 def _paths_of(found: CertificateFile, facts: Facts) -> CertificatePaths:
-    """Return the paths and names needed to reissue a certificate. If the certificate is unreadable, they are taken from
-    etcd's flags.
+    """Return the paths and names needed to reissue a certificate. If etcd's certificate is unreadable, they are taken
+    from its flags.
     """
     assert facts.installation is not None
     paths = facts.installation.paths

@@ -20,7 +20,7 @@ _STREAMED_LIST = "RangeStream"
 _SLOW_SECONDS = 0.1
 """etcd's threshold for a slow request."""
 _FAILURES = ("Unavailable", "DeadlineExceeded", "ResourceExhausted", "Internal", "DataLoss")
-"""The gRPC status codes that indicate a server-side failure. Other error codes mean that the client disconnected or
+"""The gRPC status codes that indicate a server-side failure. Other codes usually mean that the client disconnected or
 sent an invalid request.
 """
 _DISTANT_SECONDS = 0.05

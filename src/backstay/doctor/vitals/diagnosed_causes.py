@@ -1,8 +1,8 @@
 """Identify the member and the cause behind a slow or unstable cluster. This module does no I/O.
 
 One slow member delays all the others, so each signal is attributed only to the member where it originates. A single
-event is not enough to identify a cause, because a process pause can look like one slow fsync. The thresholds are listed
-in docs/reference/health.md.
+slow fsync is not enough to identify a cause, because a process pause can look the same. The thresholds are listed in
+docs/reference/health.md.
 """
 
 from collections import Counter
@@ -184,11 +184,11 @@ def stalled_syncs(member: Vitals, members: Sequence[Vitals]) -> int:
 
 
 def _stalls_in_turn(member: Vitals, members: Sequence[Vitals]) -> Course | None:
-    """Detect fsync stalls that affect both `member` and at least one other member. Return whether the stalls are
-    ongoing, recurring or recent, or `None` if there were too few or they have stopped.
+    """Detect fsync stalls that affect both `member` and at least one other member. Return whether the problem is
+    recurring or recent, or `None` if there were too few stalls or it is over.
 
-    The stalls of all members are counted together, as they are for symptoms. This is because a stalled leader loses its
-    leadership, so the next stall hits a different member.
+    The stalls of all members are counted together, because a stalled leader loses its leadership, so the next stall
+    hits a different member.
     """
     counts = [stalled_syncs(one, members) for one in members]
     if not stalled_syncs(member, members) or sum(map(bool, counts)) < 2 or sum(counts) < REPEATS:
@@ -235,8 +235,8 @@ def _heavy_requests(member: Vitals, members: Sequence[Vitals]) -> DiagnosedCause
 def _slow_network(member: Vitals, members: Sequence[Vitals]) -> DiagnosedCause | None:
     """Detect a slow network connection to `member`.
 
-    At least three members are needed to determine which end of a link is at fault. Round trips must be slow in both
-    directions, because a process pause delays only one direction.
+    At least three members are needed to determine which end of a link is at fault. Round trips count only if both
+    directions are slow, because a process pause delays only one.
     """
     others = [other for other in members if other is not member]
     if len(others) < 2:

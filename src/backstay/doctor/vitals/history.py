@@ -58,8 +58,8 @@ class Sample:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Sighting:
-    """The times at which a problem was first and last seen. For space problems, `free_bytes` records the free space of
-    each location at the time.
+    """The times at which a problem was first and last seen. For some space problems, `free_bytes` records the last free
+    space of each location.
     """
 
     first: float

@@ -40,7 +40,7 @@ PHRASES = {
     EventKind.DEFRAGMENTATION: ("finished defragmenting",),
     EventKind.SNAPSHOT: ("sending database snapshot to client",),
 }
-"""The log phrases that identify each type of event. `backstay explain` also uses some of them."""
+"""The log phrases that identify most types of event. `backstay explain` also uses some of them."""
 SETTLING_SECONDS = 5
 """The time that members need to connect to each other after startup."""
 
@@ -213,10 +213,11 @@ def _end_of(life: Life, booted: float, changed: float) -> Event | None:
     """Return an event for the crash or stop of an etcd process that was later restarted. The event's `seconds` field is
     the lifetime of the process, or 0 if unknown.
 
-    Return None in two cases:
+    Return None if the process:
 
-    * The process failed to start. This no longer matters, because a later start got further.
-    * The process was stopped to apply a configuration change.
+    * is the latest one
+    * failed to start, which no longer matters because a later start got further
+    * started before the last configuration change and stopped cleanly
     """
     if life.replaced is None or not life.has_served:
         return None

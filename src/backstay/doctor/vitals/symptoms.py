@@ -127,7 +127,7 @@ def _count_restarts(member: Vitals) -> int:
     """Count the recent restarts of `member`.
 
     The kubelet keeps the log of only one previous container, so the logs miss most restarts in a crash loop. If the
-    last process was short-lived, the kubelet's restart count is therefore also used.
+    last process was short-lived, the kubelet's restart count may therefore be used too.
     """
     ends = member.events(EventKind.CRASH, EventKind.STOP)
     if member.log is None or not ends:

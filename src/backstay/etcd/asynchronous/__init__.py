@@ -1,4 +1,4 @@
-"""The asyncio client, with the same methods, types and errors as the synchronous client.
+"""The asyncio client, with nearly the same API as the synchronous client.
 
 It is intended for applications and for generating load from many concurrent clients. Each client is bound to one event
 loop. Cancelling a task that is waiting on a watch does not lose events. `tools/async_client.py` generates most modules

@@ -69,8 +69,8 @@ class AsyncStream[Request: Message, Response](AsyncIterator[Response]):
         return bool(self._messages) or await self._call.wait(seconds)
 
     async def arrived(self, wait_seconds: float | None = None) -> list[bytes]:
-        """Return all pending messages without parsing them, waiting until there is at least one. Raises `StopAsyncIteration`
-        at the end of the stream.
+        """Return the next messages without parsing them, waiting until there is at least one. Raises `StopAsyncIteration` at
+        the end of the stream.
         """
         messages = await self._call.read(wait_seconds)
         if not messages:
@@ -200,8 +200,8 @@ class AsyncCaller:
         A refused connection is retried if the endpoint has responded before and there is no other endpoint to try
         (`has_choice`).
 
-        Raises `EndpointUnreachable`, `EndpointTls`, `CredentialsUnreadable` or `CredentialsInvalid`. A failure takes at
-        most the dial timeout plus the time needed to diagnose it.
+        Raises `EndpointUnreachable`, `EndpointTls`, `CredentialsUnreadable` or `CredentialsInvalid`. A failure normally
+        takes at most the dial timeout plus the diagnosis time.
         """
         self._refuse_if_closed()
         link = self._own_link(endpoint)

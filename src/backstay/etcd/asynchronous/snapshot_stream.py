@@ -18,7 +18,7 @@ class AsyncSnapshotStream(AsyncIterator[SnapshotChunk]):
     """An iterator over the chunks of a member's snapshot. Either iterate to the end or cancel it by calling `cancel()`
     or leaving the `with` block.
 
-    Iteration raises `DeadlineExceeded` if no data arrives within the idle timeout, `StreamBroken` if the stream is cut
+    Iteration raises `DeadlineExceeded` if no data arrives within the idle timeout, `StreamBroken` if the file is cut
     short, or the corresponding error if etcd rejects the request.
     """
 

@@ -1,7 +1,7 @@
 """HPACK encoding and decoding (RFC 7541) of gRPC headers.
 
-Requests do not use the dynamic table or Huffman coding, so identical calls produce identical bytes. Responses are
-decoded with the `hpack` library.
+Requests do not use the dynamic table or Huffman coding, so identical calls produce identical bytes. Uncommon responses
+are decoded with `hpack`.
 """
 
 import functools

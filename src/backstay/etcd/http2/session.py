@@ -18,7 +18,7 @@ from backstay.etcd.http2.frames import HEADER_BYTES, ProtocolError, frame, witho
 from backstay.etcd.http2.headers import HeaderReader
 
 CALL_WINDOW = 4 << 20
-"""The per-call flow-control window: the number of bytes that the server may send before the caller reads them. A single
+"""The per-call flow-control window, which limits how much the server may send before the caller reads it. A single
 message may be larger.
 """
 _CONNECTION_WINDOW = 16 << 20
@@ -465,8 +465,8 @@ class MessageReader:
 
 
 class PieceReader(MessageReader):
-    """A reader that delivers each message in chunks, followed by `END_OF_MESSAGE`. Memory use is limited to the call's
-    window, regardless of the message size.
+    """A reader that delivers each message in chunks, followed by `END_OF_MESSAGE`. Memory use depends on the call's
+    window, not on the message size.
     """
 
     def __init__(self) -> None:

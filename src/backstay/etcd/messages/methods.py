@@ -1,8 +1,8 @@
 """The table of etcd's RPC methods: path, message types, timeout and whether a call can be retried.
 
-A method is marked `repeatable` only if it can safely be retried. If an endpoint is unavailable, such a call is retried
-on another endpoint, as are some lease grants (see `may_repeat`). Any other call is retried only if the first attempt is
-known not to have been sent.
+A method is marked `repeatable` only if it can safely be retried. If an endpoint is unavailable, such a call may be
+retried on another endpoint, as may some lease grants (see `may_repeat`). Other requests are retried only if the first
+attempt is known to have had no effect.
 
 Snapshot responses are not parsed, but left as raw bytes.
 """

@@ -26,7 +26,7 @@ small ones, and etcd builds each response in memory.
 """
 _PAGE_BYTES = 2 << 20
 _WINDOW_KEYS = 2000
-"""The target number of keys per window. Counting this many keys costs etcd about as much as one extra request."""
+"""The target number of keys per keys-only window. Counting them costs etcd about as much as one extra request."""
 _MOST_WINDOW_KEYS = 5 * _WINDOW_KEYS
 _WINDOW_VALUES = 750
 """The number of keys that the key range of one request should contain when values are read too. It is lower than for a

@@ -60,7 +60,7 @@ class Candidate:
         Every step is idempotent, so the wait survives member failures. If the key is deleted after the lock has been
         acquired, the session is terminated.
 
-        Raises `WaitTimeout` after `wait_seconds`, `SessionEnded` if the session is lost, or any non-retryable client
+        Raises `WaitTimeout` after `wait_seconds`, `SessionEnded` if the session ends, or any non-retryable client
         error.
         """
         ends = math.inf if wait_seconds is None else time.monotonic() + wait_seconds

@@ -51,7 +51,7 @@ class Auth:
         return self._caller.unary(methods.AUTHENTICATE, rpc.AuthenticateRequest(name=name, password=password)).token
 
     def add_user(self, name: str, password: str = "", *, has_no_password: bool = False) -> Header:
-        """Add a user. A user without a password can authenticate only with a client certificate."""
+        """Add a user. With `has_no_password`, only a client certificate can authenticate it."""
         options = auth_pb2.UserAddOptions(no_password=has_no_password)
         request = rpc.AuthUserAddRequest(name=name, password=password, options=options)
         return header_of(self._caller.unary(methods.USER_ADD, request).header)

@@ -1,6 +1,6 @@
 """etcd's Cluster service: list, add, remove, update and promote members.
 
-Available as `client.cluster`. A change that may have reached etcd is never retried automatically.
+Available as `client.cluster`. A change that may have been applied is never retried automatically.
 """
 
 from collections.abc import Iterable

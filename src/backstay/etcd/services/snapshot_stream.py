@@ -9,7 +9,7 @@ Messages that arrive together are merged into one chunk. A message has these fie
 
 Other fields are ignored. The chunk with `remaining_bytes` 0 is not the last: it is followed by a 32-byte chunk that
 contains the SHA-256 of all preceding data. The snapshot is therefore complete only at the end of the stream. This
-module checks that the stream is complete, but does not verify its contents.
+module checks that the file is complete, but leaves the SHA-256 to the caller.
 
 For example, `10 05 1a 02 68 69 22 05 33 2e 36 2e 30` encodes 5 remaining bytes, the blob `hi` and version `3.6.0`.
 """
@@ -106,7 +106,7 @@ class SnapshotStream(Iterator[SnapshotChunk]):
     """An iterator over the chunks of a member's snapshot. Either iterate to the end or cancel it by calling `cancel()`
     or leaving the `with` block.
 
-    Iteration raises `DeadlineExceeded` if no data arrives within the idle timeout, `StreamBroken` if the stream is cut
+    Iteration raises `DeadlineExceeded` if no data arrives within the idle timeout, `StreamBroken` if the file is cut
     short, or the corresponding error if etcd rejects the request.
     """
 

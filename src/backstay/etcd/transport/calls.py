@@ -87,8 +87,8 @@ class Stream[Request: Message, Response](Iterator[Response]):
         return bool(self._messages) or self._call.wait(seconds)
 
     def arrived(self, wait_seconds: float | None = None) -> list[bytes]:
-        """Return all pending messages without parsing them, waiting until there is at least one. Raises `StopIteration`
-        at the end of the stream.
+        """Return the next messages without parsing them, waiting until there is at least one. Raises `StopIteration` at
+        the end of the stream.
         """
         messages = self._call.read(wait_seconds)
         if not messages:
@@ -225,8 +225,8 @@ class Caller:
         A refused connection is retried if the endpoint has responded before and there is no other endpoint to try
         (`has_choice`).
 
-        Raises `EndpointUnreachable`, `EndpointTls`, `CredentialsUnreadable` or `CredentialsInvalid`. A failure takes at
-        most the dial timeout plus the time needed to diagnose it.
+        Raises `EndpointUnreachable`, `EndpointTls`, `CredentialsUnreadable` or `CredentialsInvalid`. A failure normally
+        takes at most the dial timeout plus the diagnosis time.
         """
         self._refuse_if_closed()
         link = self._own_link(endpoint)

@@ -79,7 +79,7 @@ def _trust(context: ssl.SSLContext, path: str, flag: str) -> None:
 
 
 def _identify(context: ssl.SSLContext, credentials: Credentials) -> None:
-    """Load the client certificate and private key into `context`. Raises `OSError` or `ValueError` on failure."""
+    """Load the client certificate and key into `context`. Raises `OSError` or `ValueError` if OpenSSL fails."""
     with _as_file(_read(credentials.cert, "--cert")) as chain, _as_file(_read(credentials.key, "--key")) as key:
         context.load_cert_chain(chain, key, password=_no_passphrase)
 

@@ -2,8 +2,8 @@
 
 The original error usually identifies the cause, but two cases require reconnecting. If the server closed the connection
 without an error, this module tests whether the server uses TLS. If the certificate does not match the server's name, it
-checks whether the certificate contains any names at all. Each probe takes at most `etcd.timeouts.PROBE` seconds and
-does not send an etcd request.
+checks whether the certificate contains any names at all. Probes allow `etcd.timeouts.PROBE` seconds per step and do not
+send etcd requests.
 """
 
 import socket
@@ -48,7 +48,7 @@ def explain(
 ) -> errors.BackstayError:
     """Return an error that explains why the connection to `endpoint` failed.
 
-    Raises `CredentialsInvalid` if one of the user's certificate or key files is the cause.
+    May raise `CredentialsInvalid` if a certificate or key file is the cause.
     """
     if isinstance(problem, ssl.SSLCertVerificationError):
         return _untrusted(endpoint, credentials, problem)

@@ -1,9 +1,9 @@
 """Open a connection to an endpoint: DNS lookup, TCP connection, TLS handshake and HTTP/2 preface.
 
 Both clients use this module. A hostname may have several addresses, and a load balancer may route a connection to a
-member that is down. Addresses are therefore tried in parallel, and a connection that is refused or closed immediately
-is retried a few times. Like etcdctl 3.5 and later, the clients use the proxy in `HTTPS_PROXY`. If the proxy cannot
-reach the member, they connect directly.
+member that is down. Addresses are therefore tried in parallel, and a refused or immediately closed connection is
+normally retried a few times. Like etcdctl 3.5 and later, the clients use the proxy in `HTTPS_PROXY`. If the proxy
+cannot reach the member, they connect directly.
 """
 
 import contextlib

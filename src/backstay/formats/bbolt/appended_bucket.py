@@ -1,7 +1,7 @@
 """Fast rebuilding of append-only buckets, in which existing items do not change and new items sort after them.
 
-Only the last leaf of such a bucket can receive new items, so `build` copies the other leaf pages verbatim. The output
-is the same as if it had written every item individually.
+Only the last leaf of such a bucket can receive new items, so `build` can copy the other leaf pages verbatim. If they
+are fully packed, copying them does not change the output.
 """
 
 from collections.abc import Callable, Iterable, Iterator

@@ -1,6 +1,6 @@
 """Build a bbolt file in one sequential pass (docs/formats/etcd-files.md, section 1.10).
 
-The output is canonical: the same buckets and content always produce the same bytes, regardless of the source file.
+Unless existing leaves are copied, the output is canonical: the same buckets and content always produce the same bytes.
 Leaves are packed as full as possible, small buckets are inlined whenever bbolt allows it, no freelist is stored, and
 there are no unused pages. The builder keeps the first key and number of each page in memory.
 

@@ -60,7 +60,7 @@ class StructureCheck:
         self._in_use[:2] = b"\1\1"
 
     def walk(self) -> Iterator[Visit]:
-        """Yield each bucket in name order, followed by its readable leaves in tree order."""
+        """Yield each bucket in tree order, followed by its readable leaves."""
         self.check_metas()
         buckets: list[tuple[tuple[bytes, ...], bytes]] = []
         for elements in self._tree((), self._database.meta.root):
@@ -128,7 +128,7 @@ class StructureCheck:
             self.findings.append(MORE.at("file", f"additional problems not listed: {self._more}"))
 
     def _check_meta_header(self, number: int) -> None:
-        """Check the header of a meta page, which is not covered by the page's checksum and which bbolt never reads."""
+        """Check the header of a meta page, which the checksum does not cover and which bbolt normally ignores."""
         offset = number * self._database.page_size
         header = layout.PAGE_HEADER.unpack_from(self._database.buffer, offset)
         if header != (number, layout.FLAG_META, 0, 0):

@@ -131,7 +131,7 @@ def encode_meta_page(number: int, meta: Meta) -> bytes:
 
 
 def encode_meta_pages(meta: Meta) -> bytes:
-    """Encode both meta pages of a new file. Page 0 contains `meta`, and page 1 is identical except that it has the
+    """Encode both meta pages of a new file. Page 0 contains `meta`, and page 1 contains the same values with the
     previous transaction ID.
     """
     return encode_meta_page(0, meta) + encode_meta_page(1, replace(meta, transaction=meta.transaction - 1))

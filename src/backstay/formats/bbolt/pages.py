@@ -1,6 +1,6 @@
 """Decode individual pages of a bbolt file (headers, branches and leaves) with bounds checks.
 
-These functions never read outside a page. They raise `FormatError` with the offset instead.
+Data that overruns its page is rejected, normally with a `FormatError` that includes the offset.
 """
 
 from dataclasses import dataclass
@@ -180,7 +180,7 @@ def load_packed_leaf(buffer: Buffer, offset: int, end: int, count: int) -> Eleme
     """Load the elements of the leaf at `buffer[offset:end]`, or return `None` if its data is not packed in order or
     overruns the leaf.
 
-    This is performance-critical because every pass over a file calls it for each leaf.
+    This is performance-critical because a pass over a file may call it for each leaf.
     """
     expected = count << 4
     start = offset + 16 + expected

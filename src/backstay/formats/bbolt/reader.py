@@ -1,6 +1,6 @@
 """Read the meta pages, buckets and items of a bbolt file, sequentially or by key.
 
-Reading stops with a `FormatError` at the first corruption; use `check` to report all problems. The buffer must remain
+Reading stops with a `FormatError` at an unreadable page; use `check` to report all problems. The buffer must remain
 open and unchanged while it is being read.
 """
 
@@ -13,8 +13,8 @@ from backstay.formats.bbolt.layout import Buffer, Meta
 from backstay.formats.bbolt.pages import Child, Leaf, Page, decode_branch, decode_inline_page, decode_page
 
 MAX_DEPTH = 32
-"""The maximum tree depth. bbolt cannot create a deeper tree, because 32 levels with at least two children per branch
-would exceed any disk.
+"""The maximum tree depth. A deeper tree is unrealistic, because 32 levels with at least two children per branch would
+take many terabytes.
 """
 
 
@@ -120,8 +120,8 @@ class Bucket:
     def leaf_pages(self) -> Iterator[tuple[bytes, int]]:
         """Yield (lowest possible key, page number) for each leaf page in order, by walking the branch pages.
 
-        All children of a branch have the same type, so only the first is checked; callers that read the other pages
-        must verify that they are leaves. An inline bucket has no pages to yield. Raises `FormatError` if the tree is
+        All children of a branch have the same type, so only the first is checked; callers that read the pages must
+        verify that they are leaves. An inline bucket has no pages to yield. May raise `FormatError` if the tree is
         corrupt.
         """
         seen: set[int] = set()

@@ -1,8 +1,8 @@
 """A fast path for the transaction that Kubernetes uses to update a key: if mod_revision(key) = n, put the value, else
 get the key.
 
-Most API server writes have this form. If a request matches the pattern exactly, both the embedded server and WAL replay
-skip general protobuf decoding. The server uses the raw request bytes as the body of the WAL entry.
+Most API server writes have this form. If a request matches the pattern exactly, the embedded server and WAL replay may
+skip general protobuf decoding. The server can use the raw request bytes as the WAL entry's body.
 
     0a C {10 02  1a K key  30 n}       compare: MOD = n
     12 A {12 B {0a K key  12 V value}} success: put

@@ -42,7 +42,7 @@ SEGMENT_SIZE = 64_000_000
 LENGTH_FIELD = struct.Struct("<Q")
 FRAME_ALIGNMENT = 8
 SECTOR_SIZE = 512
-"""The disk sector size. Disks write whole sectors, so a record torn by a crash is missing at least one sector."""
+"""The disk sector size. Disks write whole sectors, so a torn record is normally missing at least one sector."""
 
 _LENGTH_MASK = (1 << 56) - 1
 _PAD_FLAG = 0x80
@@ -90,7 +90,7 @@ class Metadata(NamedTuple):
 
 
 class SnapshotRecord(NamedTuple):
-    """The WAL record for a Raft snapshot. Every WAL starts with one for index 0. `conf_state` is None in records
+    """The WAL record for a Raft snapshot. A new WAL starts with one for index 0. `conf_state` is None in records
     written by etcd 3.4.
     """
 

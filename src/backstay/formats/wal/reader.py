@@ -218,8 +218,8 @@ class _Reading:
             log.findings.append(LOG_ENDS_EARLY.at(where, evidence))
 
     def _take(self, segment: str, offset: int, record: WalRecord) -> None:
-        """Process a record whose checksum is valid. Raises `FormatError` if it is invalid, or `_Stop` if it conflicts
-        with earlier records.
+        """Process a record whose checksum is valid. Raises `FormatError` or `_Stop` if it is invalid or conflicts with
+        earlier records.
         """
         log = self.log
         if record.kind == RecordType.ENTRY:

@@ -136,7 +136,7 @@ class Stretches:
         self.metadata: Metadata | None = None
         self.snapshots: list[SnapshotRecord] = []
         self.highest_index = 0
-        """The highest entry index that is known to have been written to the WAL, even if that entry is no longer readable."""
+        """The highest entry index that the WAL is known to have reached, even if that entry is not readable."""
         self.is_torn = False
         """Whether the log ends with a record that a crash may have torn."""
         self._all: list[Stretch] = []

@@ -54,8 +54,8 @@ def containers_of_etcd(files: HostFiles) -> list[str]:
 
 
 def cluster_node(files: HostFiles) -> str:
-    """Return the name of a running container that is a kind or minikube control-plane node, or an empty string if there
-    is none.
+    """Return the name of a running kind or minikube node container, preferring the control plane, or an empty string if
+    none exists.
     """
     names = []
     for settings in (_read_if_present(files, path) for path in _settings_files(files)):

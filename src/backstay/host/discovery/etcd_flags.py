@@ -166,8 +166,8 @@ def client_urls(flags: Mapping[str, str]) -> tuple[str, ...]:
     """Return a member's client URLs in the order in which a local client should try them.
 
     Specific listen addresses come before the advertised address, which a firewall may block. If etcd listens on all
-    interfaces (0.0.0.0), the advertised address comes before 127.0.0.1, for which etcd's certificate may not be valid.
-    Unix sockets come last.
+    interfaces, the advertised address comes before 127.0.0.1, for which etcd's certificate may not be valid. Unix
+    sockets normally come last.
     """
     listening = _urls(flags.get("listen-client-urls", "")) or [DEFAULT_CLIENT_URL]
     advertised = [url for url in _urls(flags.get("advertise-client-urls", "")) if _host(url) not in EVERYWHERE]

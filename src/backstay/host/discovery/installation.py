@@ -1,7 +1,7 @@
 """The results of discovery: an `EtcdHost` for the host and an `Installation` for each etcd on it.
 
-They are created by the other modules in this package and used by the CLI, `doctor` and `cluster`. Their paths are
-prefixed with the discovery root, so this process can open them directly.
+They are created by the other modules in this package and used by the CLI, `doctor` and `cluster`. Their `Path` values
+are prefixed with the discovery root, so this process can open them.
 """
 
 from collections.abc import Mapping
@@ -41,7 +41,7 @@ class Installation:
         found_in           the file or directory from which it was discovered
         manifest           the static pod manifest, if the kubelet runs it
         unit               the systemd service that runs it, if the kubelet does not
-        sources            all files that contribute to its settings
+        sources            the main files that define its settings
 
     Its settings:
 
@@ -49,10 +49,10 @@ class Installation:
         paths              the files and directories in `flags`, as this process sees them
         unmounted          the flags whose paths exist only inside the container
         mounted            the paths in a Docker container at which host directories are mounted
-        typed              the flags given on the command line
-        set_twice          the flags given both on the command line and as environment variables
+        typed              the flags on the command line of a unit or static pod
+        set_twice          the flags in `typed` that are also set as environment variables
         strays             arguments that are neither flags nor flag values
-        settings_problem   why the --config-file cannot be read
+        settings_problem   why the --config-file cannot be parsed
         data_dir           the data directory, or None if it is unknown or etcd runs on another host
         configured_in      the file that specifies the data directory, or None if no file contains the literal path
 
@@ -70,7 +70,7 @@ class Installation:
         start_command      the shell command that restarts a manually started etcd
         is_store           whether a manually started process or a unit runs `backstay serve`
         store_keys         the --encryption-config of a manually started `backstay serve`
-        has_own_network    whether the container does not use the host network
+        has_own_network    whether `container` does not use the host network
         liveness_url       the URL of the static pod's liveness probe
         is_enabled         whether systemd starts the unit at boot
 
@@ -133,7 +133,7 @@ class Installation:
 
     @property
     def uses_host_network(self) -> bool:
-        """Whether etcd is known to share this process's network addresses and DNS configuration."""
+        """Whether etcd appears to share this process's network addresses and DNS configuration."""
         is_in_container = self.image and self.manifest is None and not self.container
         return not (self.has_own_network or is_in_container or self.kind is InstallationKind.STATEFULSET)
 
@@ -280,7 +280,7 @@ class EtcdHost:
 
     @property
     def is_standalone(self) -> bool:
-        """Whether the user selected an etcd that is not managed by the kubelet or a Kubernetes distribution."""
+        """Whether the user selected a standalone etcd that runs as a systemd unit, in Docker or manually."""
         kinds = (InstallationKind.SYSTEMD, InstallationKind.CONTAINER, InstallationKind.MANUAL)
         return self.is_selected and self.chosen is not None and self.chosen.kind in kinds and self.k0s is None
 

@@ -89,7 +89,7 @@ def find_servers(files: HostFiles) -> list[Server]:
 
 
 def find_server(files: HostFiles, distribution: Distribution) -> Server | None:
-    """Return this host's server for `distribution`, or None if it is not installed or the host is only an agent."""
+    """Return this host's server for `distribution`, or None if it has neither a unit nor a server directory."""
     server = read_server(files, distribution)
     return server if files.may_exist(server.directory) or server.is_installed else None
 

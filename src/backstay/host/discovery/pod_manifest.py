@@ -33,8 +33,8 @@ class Mount(NamedTuple):
 class Container:
     """A container in a pod or in a `docker run` command.
 
-    `mounts` is sorted by path length, longest first. `user` and `group` are numeric IDs, or empty if only the image
-    sets them.
+    `mounts` is sorted by path length, longest first. `user` and `group` are numeric IDs, or empty if no such ID is
+    specified.
     """
 
     name: str
@@ -45,7 +45,7 @@ class Container:
     user: str = ""
     group: str = ""
     liveness_url: str = ""
-    """The URL of the container's HTTP liveness probe, or empty if it has no such probe. If the URL has no host, the
+    """The host and port of the container's HTTP liveness probe as a URL, or empty if it has none. Without a host, the
     kubelet sends the probe to the pod's address.
     """
 
@@ -170,7 +170,7 @@ def _container(
 
 
 def liveness_url(container: Mapping[str, object]) -> str:
-    """Return the URL of a container's HTTP liveness probe, or an empty string if it has none."""
+    """Return the base URL of a container's HTTP liveness probe, or `""` if it has none."""
     request = mapping_of(mapping_of(container.get("livenessProbe")).get("httpGet"))
     named = {port.get("name"): port.get("containerPort") for port in _mappings(container.get("ports"))}
     port = request.get("port")

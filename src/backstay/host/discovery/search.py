@@ -1,7 +1,7 @@
 """Searches the known locations for etcd installations on this host, chooses one and records the reasons for the choice.
 
-A file that cannot be parsed is reported as a finding, and the search continues. Installations whose data directory
-exists are preferred, with ties broken by the order of `InstallationKind`.
+A file that cannot be parsed is skipped and may be reported as a finding. Installations whose data directory exists are
+preferred, with ties normally broken by the order of `InstallationKind`.
 """
 
 import posixpath
@@ -54,7 +54,7 @@ def discover(
 ) -> EtcdHost:
     """Discover the etcd on the host mounted at `root`. If there are several, `data_dir` or `endpoints` selects one.
 
-    Unreadable files do not raise an exception, but are reported in the result's `findings`.
+    Unreadable files do not raise an exception, but may be reported in `findings`.
     """
     if isinstance(files, FilesOfManualHost):
         return files.found
@@ -191,7 +191,7 @@ def _of_server(
 
 
 def _is_known(path: str, found: list[Installation]) -> bool:
-    """Check whether the etcd described by `path` has already been found in another location."""
+    """Check whether `path` can be skipped because its etcd has already been found elsewhere."""
     kinds = {installation.kind for installation in found}
     if path in systemd.SETTINGS_FILES:
         # This file was already read together with etcd's systemd unit.

@@ -114,7 +114,7 @@ def _starts(line: str, arguments: Sequence[str], variables: Mapping[str, str]) -
 
 
 def _value(text: str, variables: Mapping[str, str]) -> str:
-    """Return the value of a shell assignment, or an empty string if it uses command substitution."""
+    """Return the value of a shell assignment, or an empty string if it cannot be evaluated."""
     text = _OWN_NAME.sub(lambda _: posixpath.basename(variables.get("0", "")), text)
     if "$(" in text or "`" in text:
         return ""

@@ -53,7 +53,7 @@ def settings(content: bytes) -> Iterator[Setting]:
 def variables(content: bytes) -> dict[str, str]:
     """Parse a systemd environment file.
 
-    Whitespace around `=` is ignored, a quoted value may span several lines, and a backslash escapes the next character.
+    Whitespace around `=` is ignored, a quoted value may span several lines, and backslash escapes are supported.
     """
     found: dict[str, str] = {}
     text = content.decode("utf-8", "surrogateescape").partition("\0")[0]
@@ -100,8 +100,8 @@ def words(text: str) -> list[str]:
 
 
 def _value(text: str, position: int) -> tuple[str, int]:
-    """Parse the value at `position` and return it with the position of the next line. Quotes are recognised only at the
-    start of the value.
+    """Parse the value at `position` and return it with the position of the next line. Quotes are recognised only before
+    any unquoted text.
     """
     quoted, position = "", _after_blanks(text, position)
     while position < len(text) and (quote := text[position]) in "'\"":

@@ -4,9 +4,9 @@
     /usr/lib/systemd/system/etcd.service.d/10-a.conf  drop-ins: collected from all directories and sorted by name;
     /etc/systemd/system/etcd.service.d/10-a.conf      if two have the same name, the first directory wins
 
-Only the settings relevant to etcd and the kubelet are read: ExecStart=, Environment=, EnvironmentFile=,
-UnsetEnvironment=, WorkingDirectory=, User=, Group=, LimitNOFILE=, StandardOutput= and Type=. Only common specifiers
-such as %i are expanded.
+Only the relevant `[Service]` settings are read: ExecStart=, Environment=, EnvironmentFile=, UnsetEnvironment=,
+WorkingDirectory=, User=, Group=, LimitNOFILE=, StandardOutput= and Type=. Only common specifiers such as %i are
+expanded.
 """
 
 import posixpath

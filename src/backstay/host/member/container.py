@@ -1,5 +1,5 @@
-"""Controls a member in a Docker container that was created manually or by Compose. backstay stops and starts the
-container, but never re-creates it.
+"""Stops and starts a member in a Docker container that was created manually or by Compose. This module never re-creates
+the container.
 """
 
 from collections.abc import Callable, Iterator, Sequence

@@ -112,7 +112,7 @@ class Members:
         )
 
     def unmanaged(self, data_directories: tuple[str, ...]) -> UnmanagedMember:
-        """Return a member that backstay can only inspect, because nothing but its data directory is known."""
+        """Return a member that backstay cannot stop or start, because only its data directory is known."""
         return UnmanagedMember(host=self._host, disk=self._disk, clock=self._clock, data_directories=data_directories)
 
     def _manual(self, data_directories: tuple[str, ...]) -> ManualMember:
@@ -165,7 +165,7 @@ def find_components(
     """Return the components to stop on this host, in `STOP_ORDER`.
 
     The result normally contains etcd and, if `with_kubernetes` is set, the other control-plane components. On k0s, the
-    API server is always included because it runs in the same unit as etcd. For a manually started etcd, the other
+    API server is included with etcd because they run in the same unit. For a manually started etcd, the other
     components are never included.
     """
     if etcd.unit == K0S_UNIT:

@@ -1,7 +1,7 @@
 """The interface to an etcd member on this host, independent of its supervisor. Other control-plane components are
 stopped and started in the same way.
 
-A query whose result cannot be determined returns `Unknown` rather than False. Signals are sent only to processes that
+A query with an uncertain result normally returns `Unknown` rather than False. Signals are sent only to processes that
 are known to belong to the member. Every method that makes changes can safely be called again after an interruption.
 """
 
@@ -56,7 +56,7 @@ class LogTail(NamedTuple):
     lines: Sequence[str]
     modified: datetime | None = None
     restarts: int = 0
-    """The number of times that the supervisor has restarted etcd, if the log files show it."""
+    """The number of times that the supervisor has restarted etcd, or 0 if unknown."""
 
 
 @dataclass(frozen=True, kw_only=True)

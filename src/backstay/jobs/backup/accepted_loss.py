@@ -1,7 +1,7 @@
 """Acknowledges a data loss event reported by `status`, in all affected destinations.
 
-Retention holds that were created manually are not part of the event and are kept. Acknowledgements are stored in each
-reachable repository, and also in a local file for destinations that are unreachable:
+Retention holds that were created manually are not part of the event and are kept. Acknowledgements are normally stored
+in each affected repository, and also in a local file for unreachable destinations:
 
     STATE/clusters/<cluster>/accepted-losses
 """

@@ -53,7 +53,7 @@ _FEW_RETRIES = RetryPolicy(attempts=2, total_seconds=10)
 
 
 class AllCopies:
-    """The destination at `location`, or all configured destinations if `location` is empty. `cluster` filters the
+    """The destination at `location`, or the configured destinations if `location` is empty. `cluster` filters the
     destinations and their backups.
 
     A destination that fails is skipped in later operations, and its error is recorded in `failures`. If all
@@ -336,8 +336,8 @@ def _configured_accesses(access: Access, cluster: str) -> dict[str, Access]:
     """Return the configured destinations in order: the default repository, the clusters' other repositories, then their
     plain-file destinations.
 
-    A repository that no cluster uses is skipped, because it may be a replica created by `backstay copy`, which must
-    only be updated from its source.
+    Any other repository is skipped, because it may be a replica created by `backstay copy`, which must only be updated
+    from its source.
     """
     file = access.configuration_file()
     configuration = load(file)

@@ -86,9 +86,9 @@ def deletion_summary(
     cluster: Cluster, access: Access, connection: ConnectionSettings | None = None
 ) -> DeletionSummary | None:
     """Summarise the cluster's deleted objects, combining the deletions that this host has recorded with a new scan of
-    etcd. Nothing is written.
+    etcd. The scan is not saved.
 
-    Return None if this host does not track deletions for the cluster.
+    Return None if this host does not track the cluster's deletions.
     """
     watch = DeletionWatch(access.state_directory, cluster.name)
     if not cluster.notice_deletions or watch.inventory is None:

@@ -69,7 +69,7 @@ class Wiring:
     keys: tuple[SigningKey, ...] = ()
     documents: dict[str, Documents] = field(default_factory=dict)
     """A cache of the manifests and other repository metadata read during this run, keyed by repository location. The
-    next run reads and verifies the metadata again.
+    next run starts with this cache empty.
     """
     reads_only_new: bool = False
     """Whether to read a remote repository's unchanged documents from a local cache. `status` sets this; see

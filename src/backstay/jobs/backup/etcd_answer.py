@@ -55,8 +55,8 @@ class MemberAnswer(NamedTuple):
 class EtcdAnswer(NamedTuple):
     """The health check results for a cluster.
 
-    `own` contains the results for the endpoints in backstay.toml. If none of those endpoints is available and the
-    cluster has several voting members, each member is checked too, and the results are in `members`.
+    `own` contains the results for the endpoints in backstay.toml. If none of those endpoints is available and the last
+    backup lists several voting members, they are checked too, and the results are in `members`.
     """
 
     own: Sequence[MemberAnswer]

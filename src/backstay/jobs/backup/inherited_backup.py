@@ -2,8 +2,8 @@
 host.
 
 A new host has no record of previous backups. Without this comparison, it could not detect that etcd has lost data, and
-the previous host's last backup would be retained forever. The earlier backups are read during `admit`, because that is
-the only time at which the recovery kit is available.
+the previous host's last backup would be retained forever. The earlier backups are read during `admit`, because the
+recovery kit is available at that time.
 """
 
 import os

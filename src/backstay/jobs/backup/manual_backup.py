@@ -144,9 +144,7 @@ class ManualBackup:
             yield NamedStore(store, scratch, computing)
 
     def create(self, repository: Repository, options: BackupOptions, progress: Progress) -> BackupReport:
-        """Take the backup, recording a failure in the audit log. Errors from the source and from `create_backup` are
-        propagated.
-        """
+        """Take the backup, recording most failures in the audit log. Errors from the source and `create_backup` are propagated."""
         state, began = state_of(self._access, repository), self._clock.now()
         state.pin(repository.description.root)
         key = trusted_key(repository, state)  # Fail now rather than after minutes of reading.

@@ -51,8 +51,8 @@ def save_before_compaction(
     *,
     override: str = "",
 ) -> None:
-    """Archive etcd's latest changes before a compaction removes them from its revision history. backstay calls this
-    before every compaction, but it has an effect only if change archiving is enabled in backstay.toml.
+    """Archive etcd's latest changes before a compaction removes them from its revision history. Commands call this
+    before they compact, but it has an effect only if change archiving is enabled in backstay.toml.
 
     Raises `CompactionRefused` if no repository contains the changes up to `revision`. The error becomes a warning if
     etcd is running out of space or the caller gives a reason in `override`.

@@ -28,7 +28,7 @@ _PROVIDERS = {"aws-kms": "s3"}
 
 
 class Storage(NamedTuple):
-    """One of the cluster's repositories. `is_locked_out` is true if the repository is at a new location that this host
+    """One of the cluster's repositories. `is_locked_out` means that the repository is at a new location that this host
     cannot open with its saved credentials.
     """
 
@@ -58,7 +58,7 @@ class CredentialRequest:
 
 class CredentialPlan(NamedTuple):
     """The planned contents of the credentials file, as environment variables. Of the variables that the user supplied,
-    `conflicts` lists the ones that conflict with saved values, and `ignored` lists the ones that will not be saved.
+    `conflicts` lists the ones that conflict with saved values, and `ignored` lists the unsaved ones to warn about.
     """
 
     variables: dict[str, str]
@@ -133,7 +133,7 @@ def conflict_error(conflicts: Sequence[str], storages: Sequence[Storage], file: 
 
 def _with_settings(saved: dict[str, str], general: Mapping[str, str], conflicts: Sequence[str]) -> CredentialPlan:
     """Add the generic environment variables in `general` to the saved variables where this is allowed. The returned
-    plan lists the variables that could not be added as conflicting or ignored.
+    plan lists most variables that could not be added as conflicting or ignored.
     """
     variables = saved | additions(saved, general)
     differing = [name for name, text in general.items() if variables.get(name, text) != text]

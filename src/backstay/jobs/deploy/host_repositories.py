@@ -103,7 +103,7 @@ class HostRepositories:
         )
 
     def require_write_access(self, name: str) -> None:
-        """Verify write access by writing a test object and reading it back. Storage errors are propagated."""
+        """Verify write access by writing and reading a test object. Most storage errors are propagated."""
         marker = new_marker()
         try:
             with self._store(name) as store:

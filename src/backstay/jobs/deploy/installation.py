@@ -158,7 +158,7 @@ class Installation:
         return HostRepositories(self.cluster, self.access, self._remembered, self._reporter)
 
     def units(self, reporter: Reporter) -> Mapping[str, str]:
-        """Generate the systemd units. Options of the installed units are preserved and reported through `reporter`."""
+        """Generate the systemd units. Installed options are normally preserved and reported through `reporter`."""
         if self._setup.in_place is not None:
             return self._setup.in_place.units
         program = tuple(program_of(sys.argv, sys.executable))

@@ -33,7 +33,7 @@ class RepositoryFacts:
     """Instructions for rebuilding the repository, set if it is missing although the host has stored backups in it."""
     forwarding: str = ""
     """A description of the note that was left at this location when the repository was moved elsewhere, or "" if there
-    is no such note.
+    is none to report.
     """
     roots: tuple[str, ...] = ()
     is_admitted: bool = False

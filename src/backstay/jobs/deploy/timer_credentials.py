@@ -36,8 +36,8 @@ class TimerCredentials:
     """The credentials that were passed to this command and that the scheduled backups of `cluster` also need. `config`
     is the path of the configuration file, and `configuration` is its new content.
 
-    A machine that does not take backups yet may be an operator's laptop. The credentials are saved on such a machine
-    only if the command sets it up for backups (`sets_up`) or the credentials file already exists.
+    A machine that does not take backups yet may be an operator's laptop. The credentials are normally saved there only
+    if the command sets it up for backups (`sets_up`) or the credentials file already exists.
     """
 
     def __init__(

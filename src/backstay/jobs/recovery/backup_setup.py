@@ -1,8 +1,8 @@
-"""Builds the commands that resume backups on a new machine. A backup contains backstay.toml, but not the signing key or
-the systemd timer.
+"""Builds the commands that resume backups on a new machine. A backup may contain backstay.toml, but not the signing key
+or the systemd timer.
 
-`recover` does not run these commands, because the machine may be a spare used for a rehearsal and must then not write
-to the production repositories.
+A single-host `recover` does not run them, because the machine may be a spare for a rehearsal and must then not write to
+the production repositories.
 """
 
 import os

@@ -339,8 +339,8 @@ class SourceChooser(Closing):
         options: RecoverOptions,
         refuse_running: Callable[[], None] = lambda: None,
     ) -> tuple[SourceComparison, Reading, SourceChoice]:
-        """Gather all recovery sources and select one. `--from` and `--at` affect only the selection, not which sources
-        are gathered.
+        """Gather all recovery sources and select one. `--from` and `--at` affect the selection, but the other sources
+        are still gathered.
 
         A member's own files cannot be used as they are while etcd is running. If `--from` requests this and etcd will
         not be stopped first, the `refuse_running` callback is called so that the caller can reject the request.
@@ -461,8 +461,8 @@ class SourceChooser(Closing):
         )
 
     def saved_files(self) -> Sequence[CompanionFile] | None:
-        """Return the certificates and manifests stored in the backup. Return None if the source is not a repository or
-        there are no backups.
+        """Return the certificates and manifests stored in the backup, or None if there is no repository backup. May
+        raise `CompanionsMissing`.
         """
         if self._request.text and not self._search.is_repository(self._request.text):
             refuse_new_host(Path(self._request.text))

@@ -33,9 +33,7 @@ class Ending(Protocol):
     """The interface for the final steps of a recovery on one or more hosts."""
 
     def outcome_of(self, report: Any) -> RecoverySummary | None:
-        """Return the summary to record in the audit log, or None if the operation is not recorded because it is not an
-        event for the cluster as a whole.
-        """
+        """Return the summary to record in the audit log, or None if there is no new event to record for the cluster as a whole."""
 
     def record(self, entry: Entry) -> None:
         """Add `entry` to the repositories' audit log. Errors are ignored."""

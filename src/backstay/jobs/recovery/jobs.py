@@ -1,6 +1,4 @@
-"""The checks and actions that `recover` performs on one host. The `cli` package only displays the plans and asks for
-confirmation.
-"""
+"""Checks and actions that `recover` performs on one host. The `cli` package displays the plans and asks for confirmation."""
 
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager

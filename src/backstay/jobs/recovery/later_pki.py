@@ -99,8 +99,7 @@ def only_pki_is_missing(here: RecoveryHost) -> SavedPki | None:
 def plan_on_this_host(here: RecoveryHost, pki: SavedPki) -> tuple[PkiPlan, PkiJob]:
     """Plan the restore of the saved PKI keys on this host.
 
-    Raises `MembersUnaccounted` if the cluster has several members, and `StartPrevented` if a component might fail to
-    restart.
+    Raises `MembersUnaccounted` if the cluster has several members, and `StartPrevented` if a preflight check fails.
     """
     facts = here.facts()
     if len(members := stored(facts.data_directory).members) > 1:

@@ -33,8 +33,8 @@ def last_report(cluster: Cluster, access: Access) -> AssessmentReport | None:
 
 
 def read_saved_backups(cluster: Cluster, access: Access, silent: Collection[str]) -> Generator[SavedBackup]:
-    """Yield the backups that contain control-plane files, newest first within each repository. Corrupt backups and
-    duplicates of a newer backup's files are skipped.
+    """Yield the backups that contain control-plane files, newest first within each repository. Corrupt backups and most
+    duplicates of a newer backup are skipped.
 
     The repositories in `silent` are not opened, because their mounts are unresponsive. If a repository is unresponsive
     or unreadable, an error is raised after the backups from the other repositories have been yielded.

@@ -1,7 +1,7 @@
 """Finds the sources for `backstay recover`: either the one specified by `--from` or all that are known to this host and
 its backstay.toml.
 
-In the latter case, a location that cannot be opened is returned as a candidate with an error, so that the plan can
+In the latter case, an unreadable location is normally returned as a candidate with an error, so that the plan can
 mention it.
 """
 
@@ -215,8 +215,8 @@ class RecoverySources(Closing):
     def saved_keys(self, first: Callable[[], Sequence[CompanionFile]] = tuple) -> Iterator[str]:
         """Yield the EncryptionConfigurations that were saved with backups.
 
-        The search starts with the files returned by the `first` callback. It then covers every readable backup in the
-        locations that have been listed so far.
+        The search starts with the files returned by the `first` callback. It then covers the repositories and local
+        directories that have been listed so far.
         """
         self._progress.begin("searching the backups for encryption keys", None)
         for read in (first, *(read for backups in self._listed_backups for read in backups.saved_files())):
@@ -231,10 +231,10 @@ class RecoverySources(Closing):
         return None
 
     def _at_remembered(self, location: str, folders: list[Path], *, is_configured: bool) -> list[Candidate]:
-        """Return the backups at a location that this host has used before but that is not in backstay.toml.
+        """Return the backups in a local repository that this host has used before but that is not in backstay.toml.
 
-        If the location is a directory of plain backup files rather than a repository, append it to `folders` instead of
-        listing its backups.
+        If the location is a directory of plain backup files, append it to `folders` instead. Other locations may get a
+        placeholder.
         """
         folder = Path(location)
         if folder.is_absolute() and self._why_silent(folder) is None and file_status.is_dir(folder):
@@ -311,8 +311,8 @@ class RecoverySources(Closing):
         return Found(list(backups.candidates()), is_exact=False)
 
     def at_time(self, urls: Sequence[str]) -> Found:
-        """Resolve `--at` in every repository in backstay.toml and return the latest of the resulting restore points.
-        Raises the same errors as `named`.
+        """Resolve `--at` in each of the cluster's repositories and return the latest resulting restore point. Raises
+        the same errors as `named`.
         """
         places = [place for place in self._places(urls) if place.named.entry.form is Form.REPOSITORY]
         answers = {place.named.entry.name: caught(partial(self._state_in, place)) for place in places}

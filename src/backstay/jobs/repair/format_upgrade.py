@@ -68,7 +68,7 @@ def upgrade_format(repository: Repository, root: SigningKey, access: Access) -> 
 
     The upgrade writes a new trust document (the signed record of who has access). It reuses the previous document's
     timestamp, so that upgrading a repository and its replica separately leaves the two byte-identical. Separate
-    upgrades cannot be ruled out, because only the host that created a replica can recognise it as one.
+    upgrades cannot be ruled out, because not every host can recognise a replica as one.
     """
     put_trust(repository, root, now=repository.trust.time)
     remember_trust(access, repository)

@@ -142,8 +142,8 @@ class Repair:
                 )
 
     def _back_up(self, repository: Repository) -> None:
-        """Take a full backup if the source is specified or configured. The source is never guessed, because the local
-        etcd may belong to another cluster.
+        """Take a full backup if both the cluster and the source are known. The source is never guessed, because the
+        local etcd may belong to another cluster.
         """
         request, cluster, warnings = self._request, self._cluster, self.result.warnings
         is_named = request.source or request.connection.names_etcd or configured_cluster(self._access.named, cluster)

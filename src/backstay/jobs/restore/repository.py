@@ -1,6 +1,4 @@
-"""Implements `restore`: selects a restore point in a repository and writes it, or copies a snapshot file. The `cli`
-package only displays the result.
-"""
+"""Implements `restore`: selects a restore point in a repository and writes it, or copies a snapshot file."""
 
 import contextlib
 import os
@@ -131,8 +129,8 @@ def restore_state(
     progress: Progress,
     then: Callable[[], None] | None = None,
 ) -> RestoredPoint:
-    """Execute the restore `plan`, then call `then` to restore the control-plane files. The backup is protected from
-    deletion in the meantime.
+    """Execute the restore `plan`, then call `then` to restore the control-plane files. The backup normally cannot be
+    pruned in the meantime.
     """
     keep_small_blocks()
     with kept_from_deletion(

@@ -123,7 +123,7 @@ def check_identities(entries: Iterable[RepositoryEntry], access: Access) -> Mapp
     """Check whether each repository's `identity` file matches one of its recipients. Return the result or error by
     repository name.
 
-    An unencrypted repository always passes. Repositories whose identity file is not on this host are skipped.
+    Any key matches an unencrypted repository. Repositories without an identity file on this host are skipped.
     """
 
     def fits(location: str, identity_file: Path) -> bool:

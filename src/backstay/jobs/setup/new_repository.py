@@ -76,8 +76,8 @@ def make_repositories(
 
 
 def remember_key_files(paths: Iterable[Path], made: Founded, access: Access) -> None:
-    """Record where the key files of a new repository were written. After a grace period, `status` warns if the files
-    are still on this host.
+    """Record where the key files of a new repository were written. After a grace period, `status` may warn if they are
+    still on this host.
     """
     recipients = (recipient.id for recipient in made.repository.trust.recipients)
     KeyCustody(access.state_directory).remember_new(paths, recipients, made.repository.description.created)

@@ -1,8 +1,8 @@
 """Reads the audit logs of the clusters in backstay.toml or in one repository, for `backstay report`.
 
 A report ends with the current `status` result, which requires reading every manifest. The manifests are cached on hosts
-that take backups or have run `status`. On other hosts, reading a remote repository would take thousands of requests, so
-the report shows the last recorded status instead and labels it accordingly.
+that take backups or have run `status`. On other hosts, reading a remote repository can take thousands of requests, so
+the report may show the last recorded status instead and label it accordingly.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -54,8 +54,8 @@ class ReportPeriod(NamedTuple):
 class _Reading(NamedTuple):
     """The data that a report has read from one backup destination.
 
-    `glance` is a partial status, built from only the newest backup and the audit log. `is_expensive` is true if the
-    full status would take many requests to read.
+    For a repository, `glance` is a partial status, built from the newest backup and the audit log. `is_expensive` is
+    true if the full status needs many requests.
     """
 
     record: Record
@@ -151,7 +151,7 @@ def _own_record(repository: Repository, record: Record, state: WriterState, clus
 
 def _glance(repository: Repository, cluster: str, record: Record, now: datetime) -> CopyState:
     """Build a partial status of the repository without reading its older backups. If the latest backup has a timestamp
-    in the future, the time of the last backup is taken from the audit log instead.
+    in the future, the time of the last backup may come from the audit log instead.
     """
     latest = latest_of(read_heads(repository, now, cluster).newest, (), now)
     own = (entry.time for entry in record.entries if entry.kind is Kind.BACKUP and entry.subject and entry.time <= now)

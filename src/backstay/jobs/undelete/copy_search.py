@@ -1,5 +1,5 @@
-"""Searches all of a cluster's repositories for the most recent incident, because a gap in one repository's history may
-be covered by another.
+"""Searches a cluster's repositories for the most recent incident, because a gap in one repository's history may be
+covered by another.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -31,8 +31,8 @@ class CopyAnswer(NamedTuple):
 
 
 def copies_of(source: str, sources: Sources) -> list[Copy]:
-    """Return the repositories to search: `source`, followed by the cluster's other repositories unless the user
-    specified the source explicitly.
+    """Return the repositories to search: `source`, followed by other relevant repositories unless the user specified
+    the source explicitly.
     """
     others = () if sources.copies is None else sources.copies.others
     return [Copy(source, sources), *(Copy(other.name, replace(sources, cluster=other.cluster)) for other in others)]
@@ -89,8 +89,8 @@ def _is_exact(choice: StateChoice) -> bool:
 
 
 def _is_final(choice: StateChoice) -> bool:
-    """Check whether the search can stop at this repository. This is the case if a deletion was found and the repository
-    contains every change since then, because no other repository can then contain a later deletion.
+    """Check whether the search can stop at this repository. It can if the exact restore point was found for a deletion
+    since the last backup, because other repositories are then unlikely to contain a later deletion.
     """
     has_deletion = choice.accident is not None and bool(choice.accident.deletions)
     return has_deletion and _is_exact(choice) and choice.is_after_last_backup

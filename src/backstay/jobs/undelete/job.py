@@ -70,8 +70,7 @@ class RestoreJob:
     """A single `kube restore` operation. Call `plan`, `carry_out` and `finish` in that order; a dry run only calls
     `plan`.
 
-    After planning, call `choose` to offer the user a restore of the whole incident instead of just the selected
-    objects.
+    After planning, the caller may offer the user the larger plan in `whole` and pass the answer to `choose`.
     """
 
     _selection: SelectionRestore
@@ -96,8 +95,8 @@ class RestoreJob:
         self.state = self._open(self.choice)
         self._reminder = opened.enter_context(ExitStack())
         self.whole: Planned | None = None
-        """An alternative plan that restores everything lost in the incident. It is offered only in interactive mode,
-        and only if it does more than restore the selected objects.
+        """An alternative plan that undoes more of the incident. It is offered only in interactive mode, and only if it
+        does more than restore the selected objects.
         """
         self.undo_command = ""
         """The command that undoes this restore by bringing back the objects that it replaced or deleted."""
@@ -295,9 +294,7 @@ class RestoreJob:
             self._reporter.note(period)
 
     def _warn_of_empty_selection(self) -> bool:
-        """Warn about an empty selection. Return True if the requested resource types or namespace do not exist at the
-        restore point.
-        """
+        """Warn about an empty selection. Return True if the restore point has no objects of the requested types or namespace."""
         wanted = self._selection.wanted
         if warn_if_absent([self._selection.objects], wanted.resources, wanted.namespace, self._reporter):
             self._note_period()

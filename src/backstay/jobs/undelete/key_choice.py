@@ -272,8 +272,8 @@ class KeyChoice:
         return items
 
     def _report_limits(self, search: KeySearch, used: Sequence[KeyDeletion], *, has_deletion: bool) -> None:
-        """Tell the user which parts of the history were not searched. Raises `SourceUnclear` if the values to restore
-        may be out of date (see `_check_omissions`).
+        """Tell the user which parts of the history were not searched. May raise `SourceUnclear` if the values could be
+        out of date (see `_check_omissions`).
         """
         caller = self._caller
         now = caller.clock.now()

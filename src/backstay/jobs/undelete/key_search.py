@@ -75,7 +75,7 @@ class KeySearch:
 
     @cached_property
     def clocks(self) -> list[Clock]:
-        """The revision-to-time mapping for each etcd history. Only valid after `read` has been called."""
+        """The revision-to-time mapping for each etcd history. Cached, so do not use it before `read`."""
         return [Clock(self._observations[history]) for history in range(max(self._observations) + 1)]
 
     @property

@@ -1,6 +1,6 @@
 """Saves etcd's most recent changes before a command searches or prompts, because etcd may compact them in the meantime.
 
-If change archiving is enabled, the archive is brought up to date, as in a scheduled run. Otherwise, an extra backup is
+If change archiving is enabled, the archive is normally updated, as in a scheduled run. Otherwise, a backup may be
 taken.
 """
 
@@ -54,7 +54,7 @@ class LastMinutes:
                 self._copy = named.entry.name
 
     def catch_up(self, present: Present) -> bool:
-        """Bring the change archive up to date, if there is one. Return whether the source now contains all of etcd's changes."""
+        """Try to bring the change archive up to date. Return whether the source is known to contain all of etcd's changes."""
         cluster = self._archived
         if cluster is None:
             return False

@@ -62,7 +62,7 @@ class KeptVersion(NamedTuple):
     copy: str = ""
     """The repository that contains this version, or "" if it is the repository with the newest data."""
     state: str = ""
-    """The `--at` value that selects this version, or "" if it was not read from a repository."""
+    """The `--at` value that selects this version, or "" if the source is not a repository."""
 
 
 @dataclass(slots=True, kw_only=True)

@@ -33,7 +33,7 @@ _MOST_PASSED_OVER = 3
 class RecentLosses:
     """Finds deleted or changed objects in `history`.
 
-    Objects that a restore has overwritten or pruned are ignored, so that a second restore does not undo the first.
+    Objects overwritten or pruned by a restore are normally ignored, so that a second one does not undo the first.
     """
 
     def __init__(self, history: RecentHistory) -> None:
@@ -50,8 +50,8 @@ class RecentLosses:
         `compare` finds the differences between a source and a later state of the cluster. `until` is the revision of
         that later state, if known.
 
-        If the running etcd's history contradicts the backup, etcd has presumably been restored. The backup is then
-        ignored, and only etcd's history is searched.
+        If the running etcd's history contradicts the backup, etcd has presumably been restored. The search may then
+        ignore the backup and use only etcd's history.
         """
         if until is None and (live := self._contradicting(backup, scope)) is not None:
             own = Losses(live.objects, scope, is_recent=True)

@@ -8,10 +8,9 @@ A deletion still counts after the object has been recreated. Rerunning a restore
 point instead of moving on to an older incident.
 
 If an object was recreated with the wrong content, users often delete it so that it can be restored. Their own deletion
-is then the latest incident, so the search also offers each earlier incident that deleted a different version of the
-object.
+is then the latest incident, so the search also offers earlier incidents that deleted a different version of the object.
 
-The data in a scheduled or manual backup is assumed to be good. An extra backup was taken because of an incident, so
+The data in a scheduled or manual backup is assumed to be good. An extra backup is taken after an incident, so normally
 only its revision history is used.
 
 The search normally stops at the first backup that cannot be decrypted (`repository.lineage.locked_backups`). It may
@@ -301,8 +300,8 @@ class StateSearch:
     def _with_earlier_deletions(self, choice: StateChoice, last: Accident, earlier: Iterator[Accident]) -> StateChoice:
         """Offer alternative restore points for objects that were deleted more than once.
 
-        An object that the incident `last` deleted may also have been deleted by an earlier incident, when its content
-        was different. The restore point before each such incident is added to `choice`.
+        An object that the incident `last` deleted may also have been deleted earlier, when its content was different.
+        The restore points before the latest such incidents are added to `choice`.
         """
         versions = {key: [loss] for key, loss in last.deletions.items()}
         self._sought = versions.keys()
@@ -398,7 +397,7 @@ class StateSearch:
         )
 
     def _deletions_around(self, accident: Accident) -> list[Loss] | None:
-        """Return the deletions in all namespaces around the time of `accident`, or None if no history covers that time."""
+        """Return the deletions in all namespaces around `accident`, or None if no single history segment covers it."""
         losses = accident.first.losses
         start = self._start_of(losses)
         if accident.first.is_in_gap or losses is not accident.last.losses or start is None:

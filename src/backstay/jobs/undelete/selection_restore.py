@@ -1,5 +1,5 @@
 """Restores one set of selected objects from one restore point. If the incident affected more objects than the user
-specified, the restore job creates a second selection.
+specified, the job may create a second selection.
 """
 
 from collections.abc import Iterable

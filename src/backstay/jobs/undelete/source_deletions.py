@@ -37,7 +37,7 @@ OpenBackup = Callable[[str], AbstractContextManager[Objects]]
 
 def deletions_of(source: str, sources: Sources, live: Objects, open_backup: OpenBackup) -> DeletionSummary | None:
     """Summarise the deletions between the backups in `source` and the running cluster (`live`). Return None if the
-    source is not a repository and this host does not track deletions for it. Storage errors are propagated.
+    source is not a repository and this host does not track deletions for it. May raise storage errors.
     """
     if (configuration := sources.access.find_configuration()) is not None:
         named = (cluster for cluster in configuration.clusters.values() if sources.cluster in ("", cluster.name))

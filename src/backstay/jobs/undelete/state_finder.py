@@ -153,7 +153,7 @@ class StateFinder:
         """Raise `SourceUnclear` if a repository could not be read and may have a better restore point than the chosen
         one.
 
-        The check is skipped in interactive mode, in a dry run, and if the user has specified the restore point.
+        The check is skipped in interactive mode, in a dry run, and if the user specified a fixed restore point.
         """
         copies = self.kube.sources.copies
         if copies is None or not copies.omissions or chosen.is_certain:
@@ -379,8 +379,8 @@ class StateFinder:
 
 
 def _with_bindings_apart(lost: LostObjects) -> list[LostObjects]:
-    """Split the lost objects into two groups if necessary, so that the command for the ordinary objects does not also
-    restore role bindings or webhook configurations.
+    """Split the lost objects into two groups if necessary, so that role bindings and webhook configurations outside a
+    lost namespace get a separate command.
     """
     ordinary = [obj for obj in lost.objects if not requires_name(obj.identity)]
     apart = set(uncovered(lost.objects, ordinary))

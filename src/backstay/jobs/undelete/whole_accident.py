@@ -36,8 +36,8 @@ def widened(
 ) -> RestoreRequest:
     """Return a new restore request that also includes the objects in `outside`.
 
-    The new request has no `-n` option. Its `--overwrite` and `--replace` options list exactly the objects that they
-    applied to in `plan`, so that they do not affect any others.
+    The new request has no `-n` option. Its `--overwrite` and `--replace` options list individual objects, so that they
+    do not affect any others.
     """
     unfinished = _open_steps(plan)
     # Do not list objects that a controller should recreate, because the restore writes every object that is specified

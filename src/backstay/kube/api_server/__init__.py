@@ -1,8 +1,8 @@
-"""A minimal Kubernetes API client, built on urllib3, that supports only what `kube restore` needs.
+"""A minimal Kubernetes API client, built on urllib3, that supports only what backstay needs.
 
     access = read_access(environment, file=None, context="")      read the server and credentials from a kubeconfig
     with ApiServer(access) as api:
-        api.collection("/api/v1/secrets")                         fetch all objects in one LIST
+        api.collection("/api/v1/secrets")                         fetch all objects, page by page
         Served(api).find("apps/v1", "Deployment")                 look up a resource type and its path
 
 `watchdog` provides a client that fails fast if the cluster is unresponsive.

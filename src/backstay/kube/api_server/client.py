@@ -38,8 +38,8 @@ _ESCAPED_BY_GO = re.compile("[<>&\u2028\u2029\ud800-\udfff]")
 class TypeUnavailable(errors.ApiUnreachable):
     """The API server is running but returned an error for a request. `why` contains the server's message.
 
-    The failure only affects the requested resource type, for example because its conversion webhook or aggregated API
-    server is unavailable.
+    The failure may be limited to one resource type, for example because its conversion webhook or aggregated API server
+    is unavailable.
     """
 
 
@@ -101,7 +101,7 @@ class ApiServer(Closing):
     ) -> Answer:
         """Send a request and return the response, even if it has an error status.
 
-        Raises `ApiForbidden` if the credentials are unusable or rejected with status 401, and `ApiUnreachable` if the
+        Raises `ApiForbidden` if the token is unusable or the status is 401, and `ApiUnreachable` if TLS setup or the
         connection fails.
         """
         content = None if body is None else _encoded(body)

@@ -45,7 +45,7 @@ class Login:
 
     def renew(self, refused: int) -> bool:
         """Refresh the credentials after the server has rejected them. `refused` is the generation number of the
-        rejected credentials, so that they are refreshed only once. Return False if they cannot be refreshed.
+        rejected credentials, so that they are refreshed only once. Return False if they are static.
         """
         with self._lock:
             if refused == self._age:
@@ -101,8 +101,8 @@ def _tls(access: Access, certificate: str, key: str) -> ssl.SSLContext:
 
 @contextlib.contextmanager
 def _as_file(text: str) -> Iterator[str]:
-    """Yield the path of a temporary file that contains `text`, because `ssl` can only load keys from files. On Linux,
-    the file exists only in memory.
+    """Yield the path of a temporary file that contains `text`, because `ssl` can only load keys from files. If
+    possible, the file is kept in memory.
     """
     with contextlib.ExitStack() as stack:
         try:

@@ -29,7 +29,7 @@ class _Probe(ApiServer):
 
 
 class WatchedApiServer(ApiServer):
-    """An API server client that raises `ApiUnreachable` for all requests once a health probe has failed."""
+    """An API server client that raises `ApiUnreachable` once a probe has found the cluster unresponsive."""
 
     def __init__(self, access: Access, environment: Mapping[str, str]) -> None:
         super().__init__(access, environment)

@@ -2,7 +2,7 @@
 
     audit = Audit(Terms(...))
     for each in objects: audit.add(each, value)   every object at the latest revision
-    audit.add_past(...)                           every older revision, because the file still contains deleted objects
+    audit.add_past(...)                           older revisions, because the file still contains deleted objects
     audit.findings()
 
 Each check is implemented in its own module. `Terms` contains the other inputs: the encryption configuration, the

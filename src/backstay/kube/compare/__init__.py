@@ -4,7 +4,7 @@
     compare_stored(pairs, decode)                  the objects that were created, deleted, changed or recreated
     Noise                                          automatically updated fields and objects, which can be ignored
 
-Lists of named elements are compared by name, and quantities by value (`1Gi` equals `1024Mi`). Secrets are compared like
+Well-known lists are compared by name, and most quantities by value (`1Gi` equals `1024Mi`). Secrets are compared like
 any other object, so callers must redact them with `shown` before printing. Only `changes` reads a database.
 """
 

@@ -4,7 +4,7 @@
         for change in changes(before, after):
             print(change.change.value, change.identity)
 
-Byte-identical values are not decoded, so the running time depends mostly on the number of differences. This is the only
+Unchanged records are not decoded, so the running time depends mostly on the number of differences. This is the only
 module in `kube.compare` that reads sources.
 """
 

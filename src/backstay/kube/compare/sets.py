@@ -2,8 +2,8 @@
 
     pairs of stored values that differ  ->  created | deleted | changed | recreated
 
-The caller passes the pairs sorted by key and omits byte-identical values, so most values are never decoded. An object
-with the same name but a new UID is classified as `RECREATED`.
+The caller passes the pairs sorted by key and omits unchanged records, so most values are never decoded. An object with
+the same name but a new UID is classified as `RECREATED`.
 """
 
 from collections.abc import Callable, Iterable, Iterator

@@ -45,8 +45,8 @@ class CustomType:
         return {**json, "apiVersion": api_version}
 
     def served(self, json: JsonObject) -> tuple[JsonObject, str]:
-        """Return the object as served and an empty error message. If it cannot be converted, return the stored object
-        and the reason.
+        """Return the object as served and an empty error message. If that needs a webhook, return the stored object and
+        the reason.
         """
         api_version = text(json, "apiVersion")
         version = api_version.rpartition("/")[2]

@@ -179,4 +179,4 @@ _CHANGED: Mapping[tuple[str, str], Callable[[JsonObject], JsonObject]] = {
     ("networking.k8s.io", "Ingress"): _ingress,
     ("policy", "PodDisruptionBudget"): _disruption_budget,
 }
-"""The conversion functions for types whose fields were renamed or moved in the newer version."""
+"""The conversion functions for types whose fields changed in the newer version."""

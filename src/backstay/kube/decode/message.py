@@ -16,8 +16,8 @@ from backstay.kube.decode.plan import FieldStep, MessagePlan, StepKind
 from backstay.kube.decode.special_types import signed32
 
 MAX_DEPTH = 64
-"""The maximum nesting depth. The deepest real objects are pods, whose volumes have nine levels; CRD schemas are stored
-as JSON, not protobuf.
+"""The maximum nesting depth. Real objects are far shallower: a pod with volumes has nine levels, and CRD schemas are
+stored as JSON.
 """
 
 MESSAGE_LIMIT = 100_000

@@ -25,8 +25,8 @@ _NO_NAME = Identity("", "", "", "", "", "")
 class ObjectDecoder:
     """Decodes the stored objects of a cluster.
 
-    `decryption` is None if no encryption configuration was given. Setting `with_managed_fields` to False omits
-    `metadata.managedFields`, which halves the protobuf decoding time.
+    `decryption` is None if no encryption configuration was given. If `with_managed_fields` is False, protobuf objects
+    omit `metadata.managedFields`, which halves their decoding time.
     """
 
     def __init__(

@@ -79,7 +79,7 @@ def _begins_like_a_message(value: bytes) -> bool:
 
 
 def _parses(value: bytes) -> bool:
-    """Check whether `value` parses as a complete protobuf message. Nested messages are not checked."""
+    """Check whether `value` is a plausible protobuf message. Nested messages are not checked."""
     try:
         for number, _, _ in protowire.read_fields(value):
             if number > 0xFFFF:

@@ -51,8 +51,8 @@ def keys_of(decryption: Decryption, resource: str) -> list[Key]:
 
 
 def with_key(text: str, resource: str, key: Key, *, is_first: bool) -> str:
-    """Return the configuration `text` with `key` added to the start or end of the providers for `resource`. `key` must
-    not be a KMS provider.
+    """Return `text` with `key` added as the first or last provider of the first entry for `resource`. `key` must not be
+    a KMS provider.
     """
     document = plain(read_document(text).value)
     entries = document["resources"]

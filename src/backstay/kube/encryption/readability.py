@@ -75,8 +75,8 @@ class ValueGroup:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Readability:
-    """A summary of which values in a database an API server could read. It covers all encrypted values, and any
-    unencrypted values that the configuration rejects.
+    """A summary of which values in a database an API server could read. Unencrypted values are included only if the
+    configuration rejects them.
     """
 
     readable: Mapping[str, int]

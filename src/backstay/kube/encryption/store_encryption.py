@@ -6,7 +6,7 @@ EncryptionConfiguration.
 * `ranges`, API server leases and `compact_rev_key` are never encrypted, because the API server needs them in plaintext.
 
 Only `aesgcm` and KMS v2 are used for encryption. The other providers do not always bind a value to its etcd key, so
-they are only used for decryption. Values that a client has already encrypted are stored unchanged.
+they are only used for decryption. Values already encrypted with other keys are stored unchanged.
 """
 
 from collections.abc import Callable, Iterable

@@ -73,9 +73,7 @@ def fit_to_values(text: str, newest: Mapping[str, KeyValue]) -> Fitted:
 
 
 def new_write_keys(old: str, new: str) -> list[Key]:
-    """Return the new write key of each resource whose write key changes when the EncryptionConfiguration `old` is
-    replaced by `new`.
-    """
+    """Return the new write keys of the resources in the EncryptionConfiguration `new` that have a different write key in `old`."""
     changed = (name for name in _resources_of([new]) if _write_key(old, name) != _write_key(new, name))
     return list(dict.fromkeys(_write_key(new, name) for name in changed))
 

@@ -20,8 +20,8 @@ from backstay.text.odd_characters import odd_line
 
 _TAG = "tag:yaml.org,2002:"
 _LONGEST_PATH = 300
-"""The maximum length of a YAML path whose line number is stored, which limits memory use. Values with longer paths use
-their parent's line number.
+"""The length beyond which a YAML path is no longer extended, which limits memory use. Values nested below such a path
+use its line number.
 """
 
 

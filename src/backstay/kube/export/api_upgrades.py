@@ -22,7 +22,7 @@ _SIDE_EFFECTS = ("None", "NoneOnDryRun")
 
 
 def as_accepted(json: JsonObject) -> JsonObject:
-    """Return `json` in a form that a current API server accepts, or unchanged if it is already valid."""
+    """Upgrade an outdated CRD or webhook configuration. Return any other object unchanged."""
     if json.get("kind") == "CustomResourceDefinition":
         return _definition(json)
     if json.get("kind") in _WEBHOOKS and any(has_unknown_effects(webhook) for webhook in mappings(json, "webhooks")):

@@ -48,7 +48,7 @@ class Creator(Enum):
     COMPONENT = auto()
     """The object is a transient record, such as an Event or Lease, that a component recreates if it still needs it."""
     NOT_NEEDED = auto()
-    """The object does not need to be recreated, because it had completed, was being deleted, or was removed with its pod."""
+    """The object does not need to be recreated, for example because it had completed or was being deleted."""
 
 
 def creator_of(identity: Identity, json: JsonObject, why: Left | None, context: ExportContext) -> Creator:

@@ -60,10 +60,10 @@ def written_fields(
 
 
 def status_for(stored: JsonObject, living: JsonObject) -> Any:
-    """Return the backed-up status in the form in which it must be written to the recreated object `living`.
+    """Return the backed-up status as it must be written to the recreated object `living`.
 
-    A recreated object's `generation` restarts at 1. Each `observedGeneration` is therefore renumbered, so that it still
-    shows whether the status reflects the current spec.
+    A recreated object's `generation` restarts at 1. `observedGeneration` is therefore renumbered in the status and its
+    conditions, so that it still shows whether they reflect the current spec.
     """
     before, now = mapping(stored, "metadata").get("generation"), mapping(living, "metadata").get("generation", 1)
 

@@ -134,7 +134,7 @@ def _is_made(identity: Identity, json: JsonObject, context: ExportContext) -> bo
 
 
 def _goes_with_passing_pod(identity: Identity, json: JsonObject, context: ExportContext) -> bool:
-    """Check whether the object is owned by a pod that will not be restored."""
+    """Check whether the object is owned only by pods that are not restored."""
     owners = mappings(json, "metadata", "ownerReferences")
     return goes_with_pod(owners) and not any(
         context.restores_pod(identity.namespace, text(pod, "name")) for pod in owners
@@ -142,7 +142,7 @@ def _goes_with_passing_pod(identity: Identity, json: JsonObject, context: Export
 
 
 def _is_owned(identity: Identity, json: JsonObject, context: ExportContext) -> bool:
-    """Check whether the object will be recreated by a controller that exists or will be restored."""
+    """Check whether the object's controller is in the source and is expected to recreate it."""
     for owner in mappings(json, "metadata", "ownerReferences"):
         kind, name, group = text(owner, "kind"), text(owner, "name"), group_of(text(owner, "apiVersion"))
         if not is_true(owner, "controller"):

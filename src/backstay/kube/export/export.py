@@ -128,10 +128,10 @@ class Export:
         return self._excluded.has(identity) and self._source.has(*reference)
 
     def _note_needs(self, identity: Identity, json: JsonObject) -> None:
-        """Record the dependencies of an exported object, except those that are known to exist in the target.
+        """Record the dependencies of an exported object that may be missing from the target.
 
-        When entire namespaces are exported, their Secrets, ConfigMaps, PVCs and ServiceAccounts are included and do not
-        need to be checked.
+        When entire namespaces are exported, the Secrets, ConfigMaps, PVCs and ServiceAccounts that the object uses are
+        not checked.
         """
         is_part = bool(self._keys or self._wanted or self._excluded.names)
         # Record the object as exported, so that it is not reported as a missing dependency of another object. Objects

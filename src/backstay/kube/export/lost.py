@@ -66,8 +66,8 @@ class Volume(NamedTuple):
 
 
 class NotListed(NamedTuple):
-    """A deleted object that is not reported as lost. It will either be recreated automatically (`comes_back`) or is no
-    longer needed, like a finished Job.
+    """A deleted object that is not reported as lost. Kubernetes either manages it automatically (`comes_back`) or no
+    longer needs it, as with a finished Job.
     """
 
     identity: Identity
@@ -112,7 +112,7 @@ def lost(
     namespace: str | None = None,
     names: Sequence[str] = (),
 ) -> Lost:
-    """Return the changes from `before` to `after`, omitting objects that were restored or will be recreated automatically."""
+    """Return the changes from `before` to `after`, normally omitting restored and automatically recreated objects."""
     answer = Lost(iter(()))
     release = max(before.release, after.release)
     by_key = not resources and all(isinstance(objects.source, StoredSource) for objects in (before, after))

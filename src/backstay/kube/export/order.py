@@ -1,4 +1,4 @@
-"""The order in which exported objects are applied, so that each object follows its dependencies.
+"""The order in which exported objects are applied, so that most objects follow their dependencies.
 
     10 namespaces         50 accounts          80 workloads
     20 definitions        60 configuration     85 controllers, which own workloads
@@ -6,8 +6,8 @@
     40 volumes            70 services          95 policies, autoscalers, ingresses
                                                99 webhooks, admission policies
 
-Custom resources follow the built-in objects that their controllers may need. Webhooks are applied last because a
-webhook rejects subsequent objects until its Service is running.
+Custom resources follow the built-in objects that their controllers may need. Webhooks come last because a webhook
+rejects subsequent objects until its Service is running.
 """
 
 from typing import NamedTuple

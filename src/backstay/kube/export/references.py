@@ -1,8 +1,8 @@
 """Find the dependencies of a Kubernetes object: its CRD, Services, classes, roles and owners, and the objects that its
 pods use.
 
-If a dependency is missing, either the API server rejects the object ("no PriorityClass with name team-high was found")
-or its pods fail to start.
+If a dependency is missing, the API server may reject the object ("no PriorityClass with name team-high was found") or
+its pods may not start.
 """
 
 import re
@@ -102,7 +102,7 @@ def called_services(group: str, json: JsonObject) -> Iterator[Reference]:
 
 
 def uses(identity: Identity, json: JsonObject, *, with_optional: bool = True) -> Iterator[Reference]:
-    """Yield an object's runtime dependencies. The object can be created without them, but does not work.
+    """Yield an object's runtime dependencies. The object can be created without them, but may not work.
 
     * A workload uses its ServiceAccount, PVCs, Secrets and ConfigMaps.
     * A ServiceAccount uses its image pull secrets.

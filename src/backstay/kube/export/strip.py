@@ -1,10 +1,10 @@
 """Strip the fields that the API server and controllers add to an object, leaving the manifest that a user would write.
 
-The following fields are removed:
+These fields are normally removed:
 
 * Metadata: UID, `resourceVersion`, `generation`, timestamps, `managedFields` and the finalizers that Kubernetes itself
   adds. An owner reference is kept only if the target contains the owner with the same UID.
-* The status, except in custom resources that have no status subresource.
+* The status, except in custom resources without a status subresource.
 * Kind-specific fields (see `strip_by_kind`): Service addresses, pod node assignments, PVC bindings, tokens and Job
   selectors.
 """

@@ -1,22 +1,21 @@
 """Group object deletions and edits ("losses") into incidents. An incident usually affects many objects in quick
 succession.
 
-To find the start of an incident, the search goes back in time from its last loss. It continues as long as there is a
-sign that the incident began earlier:
+To find the start of an incident, the search goes back in time from its last loss. It continues while there is a sign
+that the incident began earlier:
 
 * Another loss occurred shortly before, at a time when the lost objects already existed.
 * A finished Job, or a dependency of the lost objects, was deleted shortly before.
 * The namespace, CRD or owner of a lost object was already being deleted.
-* A deleted Helm release record was already marked as uninstalling. Hooks can run for a long time after that status is
-  set.
+* A deleted Helm release record was already marked as uninstalling. Hooks can run long after that status is set.
 * An object that the user specified is already missing.
 
-The search stops at an edit to a role, binding, ServiceAccount or Secret that the incident deleted. That edit may have
-revoked access, which a restore must not grant again.
+The search normally stops at an edit to a role, binding, ServiceAccount or Secret that the incident deleted. That edit
+may have revoked access, which a restore must not grant again.
 
-An incident includes only the last edit of each object. An incident caused by Helm starts with the creation of the
-release record, so the previous upgrade is not part of it. Unrelated incidents can occur while a namespace is
-Terminating; the most recent of them is tracked separately.
+An incident usually includes only the last edit of each object. An incident caused by Helm starts with the creation of
+the release record, so the previous upgrade is not part of it. Unrelated incidents can occur while a namespace is
+Terminating; the most recent one is tracked separately.
 """
 
 import heapq
@@ -220,7 +219,7 @@ class Accident:
 
         An object that granted access may have been edited, for example to remove a user, before the incident deleted
         it. A restore point from before that edit would grant the old access again. If such an edit came after `loss`,
-        the incident is therefore not allowed to start before the edit.
+        the incident therefore does not normally start before the edit.
         """
         while self._access and -self._access[0][0] > loss.revision and self._is_near(loss):
             _, key = heapq.heappop(self._access)

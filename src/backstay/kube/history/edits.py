@@ -33,8 +33,8 @@ def changes_content(identity: Identity, before: JsonObject, after: JsonObject, c
     """Check whether a write changed the content of an object, ignoring its status and replica count. It does not matter
     who made the write.
 
-    Binding a PVC to a PersistentVolume does not count as a change. It only adds fields and completes the creation of
-    both objects, so there is nothing to undo.
+    Fields added to a PVC or PersistentVolume are also ignored, because binding adds fields to complete the creation of
+    both objects, leaving nothing to undo.
     """
     fields = [field for field in drift(identity, before, after, context) if field.path != "spec.replicas"]
     if identity.group_resource in _BOUND_BY_CONTROLLER:
@@ -66,7 +66,7 @@ def last_write(obj: JsonObject | None) -> str:
 
 
 def _was_changed_back(before: JsonObject, after: JsonObject) -> bool:
-    """Check whether the object was changed and then reverted between two versions that have the same content."""
+    """Check whether the object seems to have been changed and then reverted, including its `managedFields`."""
     old, new = mapping(before, "metadata"), mapping(after, "metadata")
     if _writes(before) != _writes(after) or any(subresource == "scale" for _, subresource, _ in _writes(after)):
         return False

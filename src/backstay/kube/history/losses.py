@@ -2,8 +2,8 @@
 
 A deletion is dated from when it starts, which may be long before the etcd key is removed, because Kubernetes first
 marks an object as Terminating and Helm first marks its release record as uninstalling. Objects that controllers
-routinely replace, such as the pods of a Deployment, are not treated as lost. The `Scope` determines the objects for
-which an edit is also treated as a loss.
+routinely replace, such as a Deployment's pods, are not normally treated as lost. The `Scope` determines the objects
+whose edits are also treated as losses.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -39,7 +39,7 @@ from backstay.text.values import Revision
 
 NEAR = timedelta(minutes=1)
 NEAR_WRITES = 100
-"""The maximum gap between two deletions or edits in the same incident. It is measured in time (`NEAR`) if both have
+"""The usual maximum gap between two losses in the same incident. It is measured in time (`NEAR`) if both have
 timestamps, and otherwise in revisions (`NEAR_WRITES`).
 """
 _PARTS = (30_000, 200_000)
@@ -47,8 +47,8 @@ _PARTS = (30_000, 200_000)
 _WITH_OWN_NEEDS = ("ServiceAccount", "PersistentVolumeClaim")
 
 Present = Callable[[KubernetesObject], JsonObject | None]
-"""A function that returns the current version of an object in the live cluster: None if the object does not exist, or
-an empty mapping if it cannot be read.
+"""A function that returns a later version of an object, usually the live one: None if the object does not exist, or an
+empty mapping if it cannot be read.
 """
 _Requests = list[tuple[tuple[Resource, ...], str]]
 
@@ -60,7 +60,7 @@ class Scope:
     """
 
     requests: tuple[tuple[str, str], ...] = ()
-    """Pairs of a resource type, as the user typed it, and an object name. An empty name selects all objects of the type."""
+    """Pairs of a resource type and an object name, as the user typed them. An empty name normally selects the whole type."""
     namespace: str | None = None
     labels: LabelSelector | None = None
     with_other_keys: bool = False
@@ -309,8 +309,8 @@ class Losses:
                 yield Loss(obj, self.objects.revision, self)
 
     def after(self, first: Revision, *, is_oldest: bool = False) -> Iterator[Loss]:
-        """Yield the deletions and edits after revision `first`, newest first, including those of objects that the user
-        did not select.
+        """Yield the deletions and edits after revision `first`, newest first, including the deletions of unselected
+        objects.
 
         Changes in other namespaces only serve to show whether an incident started in older history. If no older history
         will be searched, set `is_oldest` so that they can be skipped.
@@ -446,8 +446,8 @@ class Losses:
         return identity is not None and self.counts_edits(identity)
 
     def causes(self, loss: Loss) -> set[Reference]:
-        """Return the objects whose deletion may have caused this loss. These are the lost object's owners, namespace
-        and CRD, if they were already deleted or terminating at the time.
+        """Return the objects whose deletion may have caused this loss, such as the lost object's owners, namespace and
+        CRD, if their deletion had already started at the time.
         """
         identity, json = loss.object.identity, loss.object.json or {}
         then = self._at(loss.revision)
@@ -465,8 +465,8 @@ class Losses:
         return {reference for reference in containers if is_terminating(_json(self._at(loss.revision), reference))}
 
     def needs(self, loss: Loss) -> set[Reference]:
-        """Return the direct and indirect dependencies of a lost object. Restoring the object would also restore any of
-        these that are missing.
+        """Return the direct and indirect dependencies of a lost object. Restoring the object normally also restores any
+        that are missing.
         """
         found, waiting = set[Reference](), [loss.object]
         while waiting:

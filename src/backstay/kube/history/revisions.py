@@ -2,9 +2,9 @@
 manager made the change.
 
 `metadata.managedFields` lists each manager with the time of its last write. A revision is attributed to the managers
-whose entries are new or changed. If no entry changed, it is attributed to the manager that owns all of the changed
-fields, provided that there is exactly one. Compacted revisions are not stored, so the first stored revision may not be
-the object's creation.
+whose entries have a new timestamp or additional fields. If there are none, it may be attributed to the manager that
+owns the changed fields. Compacted revisions are not stored, so the first stored revision may not be the object's
+creation.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -53,7 +53,7 @@ class ObjectRevision(NamedTuple):
     revision: Revision
     event: Event
     time: str
-    """The time of the write as recorded in the object's metadata, or an empty string if it is not recorded."""
+    """The time of the write as recorded in the object's metadata, or an empty string if it is unknown."""
     authors: tuple[Author, ...]
     fields: tuple[FieldChange, ...]
     object: KubernetesObject | None
@@ -72,7 +72,7 @@ class EarlierVersion(NamedTuple):
 def revisions_of(
     past: Iterable[tuple[Revision, KubernetesObject | None]], *, show_secrets: bool = False
 ) -> Iterator[ObjectRevision]:
-    """Yield the revisions of an object, oldest first. Secret values are redacted unless `show_secrets` is set."""
+    """Yield an object's revisions, oldest first. Without `show_secrets`, the `fields` of Secrets are redacted."""
     proven = ""
     for entry in _revisions(past, show_secrets=show_secrets):
         # Omit a timestamp that is earlier than the previous one. This can happen because a restore writes old
@@ -151,8 +151,8 @@ def authors(before: JsonObject | None, after: JsonObject | None) -> tuple[Author
 
 
 def _owner(after: JsonObject | None, fields: tuple[FieldChange, ...]) -> tuple[Author, ...]:
-    """Return the field manager that owns all changed fields as a one-element tuple, or an empty tuple unless there is
-    exactly one such manager.
+    """Return a tuple with the only field manager that owns all changed fields, or an empty tuple. Only two levels of
+    each path are compared.
 
     Normally, `authors` identifies the writer by its updated `managedFields` entry. This fallback is needed because the
     entry does not change if a manager writes twice within one second.

@@ -29,12 +29,12 @@ class Search(Protocol):
     """
 
     def choose(self, scope: Scope, present: Present) -> StateChoice:
-        """Choose the restore point before the last incident that affected the objects to be overwritten. If there is no
-        such incident, use the last incident that affected any object in `scope`.
+        """Choose the restore point before the last incident that affected an object in `scope`. An incident that
+        affected the objects to be overwritten may take precedence.
         """
 
     def accidents(self, scope: Scope, present: Present, sought: Collection[bytes]) -> Iterator[Accident]:
-        """Yield the incidents in the readable history, newest first. Incidents that did not affect any of the `sought`
+        """Yield the incidents in the searched history, newest first. Incidents that did not affect any of the `sought`
         keys may be omitted.
         """
 

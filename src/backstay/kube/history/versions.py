@@ -1,7 +1,7 @@
 """Decide whether the user might want to restore a different version of an existing object than the one at the chosen
 restore point.
 
-For example, a password may have been changed by mistake, and an annotation added just afterwards. Undoing only the last
+For example, a password may have been changed by mistake, and an annotation added afterwards. Undoing only the last
 change would not bring back the password.
 
 The user is asked to choose if another version is plausible; other versions are at most listed. For an object that would
@@ -11,8 +11,8 @@ be overwritten, these versions are plausible:
 * The version before an edit that is still in effect, if no backup was taken between that edit and the chosen restore
   point.
 
-If a controller made the last change, the version before the last edit by a user is plausible too. The versions before a
-controller's earlier changes, and before edits that were later overwritten, are only listed.
+If a controller made the last change, the version before the last edit by a user is plausible too. Versions before a
+controller's earlier changes, and before edits that were later overwritten, are normally only listed.
 """
 
 from collections.abc import Callable, Sequence

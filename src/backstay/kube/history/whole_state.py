@@ -39,8 +39,8 @@ class Version:
 class WholeState:
     """A restore point.
 
-    `at` is the `--at` value that selects it. `accident` describes the incident that followed, and is empty for the
-    newest restore point.
+    `at` is the `--at` value that selects it. `accident` describes the incident that followed, and is empty if none was
+    found.
     """
 
     at: str
@@ -58,10 +58,10 @@ class WholeState:
     0.7.0 saved.
     """
     gap: Gap | None = None
-    """The period between this restore point and the incident for which no changes were recorded, if there is one."""
+    """The period after this restore point for which no changes were recorded, if there is one."""
     whole_accident: LostObjects | None = None
-    """All objects that the incident deleted, including those that the user did not select. None if they cannot be
-    determined from the revision history.
+    """The user-managed objects that the incident deleted, including those that the user did not select. None if they
+    were not determined.
     """
     revoked: frozenset[Reference] = frozenset()
     """Objects that granted access, such as role bindings, and were deleted just before the incident, presumably on purpose."""
@@ -102,8 +102,8 @@ class StateChoice:
     is_after_last_backup: bool = False
     """Whether the incident started after the most recent backup of any kind."""
     reaches_present: bool = False
-    """Whether the search covered every change up to the present, with no gap after the source's last revision. Applies
+    """Whether a repository search covered every change up to the present, with no gap after the last revision. Applies
     only if an incident was found.
     """
     read_since: datetime | None = None
-    """The time of the oldest backup that was searched. Applies only if no incident was found."""
+    """Normally the time of the oldest backup searched. Applies only if no incident was found."""

@@ -1,7 +1,7 @@
 """Read the Kubernetes objects of a cluster at one revision from a source, on demand.
 
-Listings do not read values, and objects are decoded one at a time, so memory use does not grow with the size of the
-database. Custom resource types come from the cluster's CRDs, which are read once, when they are first needed.
+To limit memory use, listings do not decode values, and objects are decoded one at a time. Custom resource types come
+from the cluster's CRDs, which are read once, when they are first needed.
 """
 
 import difflib
@@ -52,7 +52,7 @@ class Settings:
     decryption: Decryption | None = None
     release: Release | None = None
     prefixes: tuple[str, ...] = ()
-    """The API server's etcd key prefixes. If empty, the prefixes in `kube.keys.PREFIXES` that occur in the source are used."""
+    """The API server's etcd key prefixes. If empty, they are chosen from `kube.keys.PREFIXES` by sampling the source."""
     with_managed_fields: bool = True
     """Whether objects that are stored as protobuf include `metadata.managedFields`."""
 
@@ -212,7 +212,7 @@ class Objects(Closing):
         return KeyRanges(self.layout.prefixes, lambda: self._defined, is_wanted, namespaces).seek
 
     def heads(self, choice: Choice = ANYTHING, *, seek: Seek | None = None) -> Iterator[Head]:
-        """Yield the name, kind and size of each selected object in key order, without reading values.
+        """Yield the name, kind and size of each selected object in key order, without decoding it.
 
         If `choice` has no filter, keys outside the API server's prefixes are included with an empty identity. Keys that
         `seek` skips may be omitted.
@@ -378,7 +378,7 @@ class Objects(Closing):
         return (item for item in source.items(selection, at) if sieve.may_hold(item.value))
 
     def selections(self, choice: Choice, seek: Seek | None = None) -> Iterator[Selection]:
-        """Yield key ranges that contain the selected objects. For a file source, each range requires a full scan."""
+        """Yield key ranges that contain the selected objects. For a file source, each range may need a full scan."""
         if choice.resource is None:
             yield Selection(seek=seek)
             return
@@ -429,8 +429,8 @@ def _undefined_resources(objects: Objects) -> Iterator[Resource]:
 
         /openshift.io/routes/shop/web     routes.route.openshift.io, Route
 
-    The plural name (`routes`) and the storage path come from the key. The group (`route.openshift.io`) and the kind
-    (`Route`) come from a stored value.
+    The plural name (`routes`) and storage path come from the key. The kind (`Route`) comes from a stored value, as does
+    the group if the key has none.
     """
     seen: set[str] = set()
     # Collect the directories first, because values cannot be read during a key scan. The scan is short.

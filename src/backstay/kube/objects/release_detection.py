@@ -154,10 +154,10 @@ class Evidence:
         return self._lowest is not None and self._youngest(name) <= self._lowest
 
     def _since_of(self, name: str) -> dict[int, tuple[Release, str]] | None:
-        """Return a mapping from each field number of a message to the release that introduced the field and the name of
+        """Return a mapping from each field number of a message to the minimum release that it implies and the name of
         its nested message type.
 
-        The type name is empty if the field does not contain a message. Return None if the message is unknown.
+        The type name is empty for maps and scalar fields. Return None if the message is unknown.
         """
         if name not in self._since:
             message = self._table.find(name)
@@ -178,7 +178,7 @@ class Evidence:
         return self._since[name]
 
     def _youngest(self, name: str) -> Release:
-        """Return the release that introduced the newest field of a message, including the fields of nested messages."""
+        """Return the newest release for which a message's fields, including nested ones, can be evidence."""
         if name not in self._youngest_in:
             # Set a placeholder to prevent infinite recursion in self-referential types.
             self._youngest_in[name] = OLDEST

@@ -55,7 +55,7 @@ class Moments(NamedTuple):
 def moments_around(objects: Objects, revisions: Iterable[Revision]) -> dict[Revision, Moments]:
     """Return the time range in which each of `revisions` was written.
 
-    Leases and Events are read starting shortly before the earliest revision, and only a few of them are decoded.
+    Leases and Events are usually read from shortly before the earliest revision, and only a few are decoded.
     """
     wanted = sorted(set(revisions))
     after = dict.fromkeys(wanted, "")
@@ -124,10 +124,10 @@ def _moments_by(
 
 
 def revision_at(objects: Objects, time: datetime) -> Revision | None:
-    """Return the newest revision written at or before `time`, or None if the history starts later.
+    """Return the newest revision written at or before `time`, or None if no Lease or Event is that old.
 
-    The result is accurate to the interval between Lease renewals, which is a few seconds. The binary search decodes
-    only about twenty records.
+    The result is accurate to the interval between Lease renewals, which is a few seconds. The binary search usually
+    decodes few records.
     """
     wanted, limit = f"{time:%Y-%m-%dT%H:%M:%S}Z", objects.revision
     for name in _CLOCKS:

@@ -1,7 +1,7 @@
 """Measure etcd storage usage by kind, namespace and object, counting live keys and revision history separately.
 
-Live keys are read first, followed by the remaining key-value records. Values are not decoded, because only their sizes
-are needed.
+Live keys are counted before the remaining key-value records. Values are not decoded, because only their sizes are
+needed.
 """
 
 import heapq

@@ -248,9 +248,7 @@ def _read(file: Path, budget: SizeBudget | None = None) -> Iterator[Document]:
 
 
 def _parse(content: str) -> Iterator[Document]:
-    """Yield the non-empty YAML documents in `content`, or one empty document if there are none. Raise `Mistake` on a
-    syntax error.
-    """
+    """Yield the non-empty YAML documents in `content`. Raise `Mistake` on a syntax error or if there are none."""
     if "\t" in content:
         with suppress(ValueError, RecursionError):
             yield Document(json.loads(content))  # JSON may be indented with tabs, which YAML does not allow.

@@ -1,8 +1,8 @@
 r"""Parse and evaluate `--field-selector` expressions, such as `metadata.name=web,status.phase!=Running`.
 
-Unlike the API server, which supports only a few fields per kind, backstay supports all fields. A missing field is
-treated as an empty string, except for a few fields that default to `false` or `0` as in the API server. Use `\,`, `\=`
-and `\\` for a literal comma, equals sign and backslash.
+Unlike the API server, which supports only a few fields per kind, backstay accepts any dotted path. A missing field is
+treated as an empty string, except for a few that default to `false` or `0` as in the API server. Use `\,`, `\=` and
+`\\` for a literal comma, equals sign and backslash.
 """
 
 import re

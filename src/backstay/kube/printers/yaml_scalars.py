@@ -1,15 +1,14 @@
 r"""Choose the YAML scalar style for a string: plain, quoted or literal block.
 
-The rules match the Go library that kubectl uses, which follows YAML 1.1 with some deviations. A string is left unquoted
-only if it would be parsed back as the same string, so strings that look like a number, time, boolean or null are
-quoted:
+Most rules match the Go library that kubectl uses, which follows YAML 1.1 with some deviations. A string is left
+unquoted only if it would be parsed back as the same string, so strings that look like a number, time, boolean or null
+are quoted:
 
     nginx    "true"    "1e3"    "12:30:45"    'a: '    "tab\t"    |-
                                                                     two
                                                                     lines
 
-`preferred` picks a style based on how the string would be parsed, and `Possible` lists the styles that its characters
-allow.
+`preferred` picks a style based on how the string would be parsed, and `Possible` lists the styles its characters allow.
 """
 
 import calendar

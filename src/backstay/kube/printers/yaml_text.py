@@ -48,7 +48,7 @@ def _write_collection(value: dict[str, Any] | list[Any], start: str, indent: str
     """Append the lines of a non-empty mapping or list to `parts`. The first line is prefixed with `start` instead of
     `indent`.
 
-    Each nesting level uses only one stack frame, so any value that Python's JSON parser accepts can be written.
+    Each nesting level uses only one stack frame, so that deeply nested values can be written.
     """
     entries: Iterable[tuple[Any, str]]
     if isinstance(value, list):

@@ -1,4 +1,4 @@
-"""Check with the API server that the user has every permission that the restore plan needs, before any changes are made."""
+"""Ask the API server whether the user has the main permissions that the restore plan needs, before any changes are made."""
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -30,7 +30,7 @@ class Right(NamedTuple):
 def require_rights(api: ApiServer, plan: Plan) -> None:
     """Raise `ApiForbidden` if the user is missing a permission that the plan needs.
 
-    A permission is assumed to be granted if its access review request fails.
+    A permission is assumed to be granted if its review gets an HTTP error.
     """
     needed: dict[Right, list[Right]] = {}
     for right in sorted(set(_needed(plan))):

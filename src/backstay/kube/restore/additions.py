@@ -216,8 +216,8 @@ class Additions:
         return bool(name) and is_terminating(self._living.referred(Reference("", "Namespace", "", name)))
 
     def _is_older(self, obj: Addition) -> bool:
-        """Check whether the object was last written at or before the source's revision. If so, the object already
-        existed when the source was saved, so a complete source would contain it.
+        """Check whether the object was last written at or before the source's revision. If so, it probably existed when
+        the source was saved, so a complete source would contain it.
         """
         version = text(obj.living, "metadata", "resourceVersion")
         return version.isdecimal() and int(version) <= self._objects.revision

@@ -103,7 +103,7 @@ def has_changed(planned: JsonObject, found: JsonObject) -> bool:
 
 
 def is_unfinished(living: JsonObject) -> bool:
-    """Check whether an earlier restore created the object but did not finish restoring it."""
+    """Check whether a restore wrote the object but did not finish restoring it."""
     return any(text(entry, "manager") == UNFINISHED for entry in mappings(living, "metadata", "managedFields"))
 
 

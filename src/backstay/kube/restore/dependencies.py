@@ -173,7 +173,7 @@ class Lacks:
                 yield Lack(reference, step.reference, _NOWHERE, "")
 
     def _needs_no_new_volume(self, step: Step) -> bool:
-        """Check whether the object can be restored without provisioning a new volume.
+        """Check whether a PVC, volume or StatefulSet does not need a new volume.
 
         For a StatefulSet, it is enough that each of its PVCs exists or is in the plan. The PVCs in the plan are checked
         separately.

@@ -1,7 +1,7 @@
 """Read and cache the objects of the live cluster, using one LIST request per kind.
 
-If only one namespace is restored, only that namespace is listed and other objects are fetched individually, so the user
-does not need list permissions elsewhere. Objects are also fetched individually if listing their type fails, because the
+If only one namespace is restored, most lookups list only that namespace and fetch other objects individually, because
+the user may not be allowed to list them. Objects are also fetched individually if listing their type fails, because the
 API server can still report which objects are missing when a conversion webhook is down. `TypeUnavailable` is raised if
 an object cannot be read either way.
 """
@@ -67,8 +67,8 @@ class Living:
 
     @contextmanager
     def assuming(self, forecast: Forecast) -> Iterator[None]:
-        """Within the `with` block, return objects as they are expected to be when the restore starts writing.
-        `forecast` describes the expected changes.
+        """Within the `with` block, most reads return objects as they are expected to be when the restore starts
+        writing, according to `forecast`.
         """
         self._forecast = forecast
         try:
@@ -167,8 +167,8 @@ class Living:
                 self.find(endpoint, identity.kind, identity.namespace, identity.name)
 
     def present(self, obj: KubernetesObject) -> JsonObject | None:
-        """Return the live counterpart of `obj` in the same API version, None if it does not exist, or an empty mapping
-        if it cannot be read.
+        """Return the live counterpart of `obj`, preferably in the same API version, None if it is missing, or an empty
+        mapping if unreadable.
         """
         try:
             return self.of(Step(obj.identity, Action.LEAVE, stored=obj.json or {}))

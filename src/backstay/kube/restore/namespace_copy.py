@@ -1,7 +1,7 @@
 """Rewrite the objects of a namespace so that they can be restored under a new name alongside the original.
 
-To avoid conflicts, the new namespace does not inherit the original's volumes, addresses, ports or hostnames, or the
-labels and annotations that deployment tools use to track it. Its CronJobs are suspended.
+To avoid conflicts, the new namespace does not inherit the original's volumes, addresses, ports or hostnames, or most
+labels and annotations that GitOps tools use to track it. Its CronJobs are suspended.
 """
 
 import base64
@@ -184,7 +184,7 @@ def _rename(identity: Identity, obj: JsonObject, old: str, new: str) -> None:
 
 
 def _release(identity: Identity, obj: JsonObject) -> list[str]:
-    """Remove the original's volume binding, addresses and ports from `obj`, and return notes about the removed fields."""
+    """Remove the original's volume binding, addresses and ports from `obj`, and return any notes for the user."""
     spec, pod = mapping(obj, "spec"), pod_of(identity, obj)
     if identity.group_resource == "persistentvolumeclaims":
         for name in ("volumeName", "selector"):

@@ -197,7 +197,7 @@ class Writer:
     def _continue_with_existing(self, step: Step, endpoint: Endpoint, uids: Mapping[str, str]) -> None:
         """Continue a step whose object already exists.
 
-        Either the response to an earlier create request was lost, or another client created the object.
+        The step was deferred, a create response was lost, or another client created the object.
         """
         found = self._read(step, endpoint)
         if found is None:
@@ -262,8 +262,8 @@ class Writer:
         self._give_fields_back(step, endpoint, answer.body, uids)
 
     def _finish(self, step: Step, endpoint: Endpoint, living: JsonObject, uids: Mapping[str, str]) -> None:
-        """Restore the status, owner references and `managedFields` of a newly created object. For a CRD, also wait
-        until it is established.
+        """Restore a new object's status and, if no owner is pending, its remaining metadata. For a CRD, also wait until
+        it is established.
         """
         status = restored_status(step.identity, step.stored, living)
         if endpoint.has_status and status and status != living.get("status"):

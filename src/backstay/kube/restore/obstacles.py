@@ -158,7 +158,7 @@ class ObstacleSearch:
     def _cautions(self, step: Step, plan: Plan) -> Iterator[str]:
         """Yield the checks that the user must make before the live object is deleted and recreated.
 
-        Whenever overwriting an object would need confirmation, recreating it does too.
+        Most reasons to confirm an overwrite also apply to recreating an object.
         """
         if step.stops_replicas:
             yield "check that the replicas added since the backup can be stopped safely"

@@ -16,8 +16,8 @@ _OTHERS = 90
 
 
 def rank(identity: Identity) -> tuple[int, int]:
-    """Return an object's position in the restore order. Lower ranks are written first, and objects with the same rank
-    are written concurrently.
+    """Return an object's position in the restore order. Normally, lower ranks are written first and equal ranks are
+    written concurrently.
     """
     stage, position, *_ = sort_key(identity)
     if identity.group_resource in ("services", "endpoints", "endpointslices.discovery.k8s.io"):

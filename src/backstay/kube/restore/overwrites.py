@@ -1,5 +1,5 @@
 """Decide whether an object differs from the backup because of the incident or because a user changed it afterwards. The
-restore offers to overwrite the object only in the first case.
+restore normally offers an overwrite only in the first case.
 """
 
 from backstay.kube.helm import release_of
@@ -58,8 +58,8 @@ def offered_overwrites(plan: Plan, *, knows_accident: bool) -> list[Step]:
 def may_be_overwritten(step: Step) -> bool:
     """Check whether a conflict can be resolved by an update without discarding later changes.
 
-    Return False for an update that would reduce the replica count, and for a CRD, because an older version could remove
-    fields from existing objects. The user must specify such objects by name.
+    Return False if the update would remove replicas that have PVCs, and for a CRD, because an older version could
+    remove fields from existing objects. The user must specify these by name.
     """
     is_updatable = step.action is Action.CONFLICT and bool(step.living) and not step.fixed_fields
     needs_decision = step.identity.kind == "CustomResourceDefinition" or step.stops_replicas

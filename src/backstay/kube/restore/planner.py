@@ -198,7 +198,7 @@ class Planner:
         return (obj := self.stored(step.reference)) is not None and obj.key in self._overwrite
 
     def take_over(self, step: Step) -> None:
-        """Change a step into a create, because its object was deleted after planning or its controller did not recreate it."""
+        """Try to change a step into a create, because its object was deleted after planning or no controller recreated it."""
         step.why = NOT_RECREATED if step.is_awaited else "it was deleted during the restore"
         step.problem, step.was_missing, step.lacks_only_links = "", True, False
         step.is_created = step.is_done = False
@@ -400,7 +400,7 @@ class Planner:
         return step.identity.group_resource == "nodes" and (step.is_named or "nodes" in self._wanted.named_types)
 
     def _defer(self, step: Step, why: str) -> None:
-        """Defer an object that cannot be compared because the API server cannot currently read its type."""
+        """Defer or skip an object that cannot be compared because its type cannot currently be read."""
         step.action, step.is_expected = Action.LEAVE, False
         if step.creator is Creator.NOT_NEEDED:
             step.is_unseen = True
@@ -632,7 +632,7 @@ class Planner:
         return made
 
     def _give_up(self, step: Step, why: str) -> None:
-        """Skip an object that cannot be restored. This is reported as a failure only if the object is missing from the cluster."""
+        """Skip an object that cannot be restored. This is normally reported as a failure only if the object is missing."""
         living = self._living.referred(step.reference)
         step.why, step.is_expected, step.is_unseen = why, False, living == {}
         step.problem = why if is_gone(living) else ""
@@ -650,7 +650,7 @@ class Planner:
         return self._served.in_any_version(identity.group, identity.kind)
 
     def _will_be_defined(self, identity: Identity) -> bool:
-        """Check whether the restore creates the CRD of a custom resource, or would do so without `--exclude`."""
+        """Check whether the plan includes the CRD of a custom resource, or would do so without `--exclude`."""
         step = self._require(definition_of(identity))
         return (step is not None and step.action is not Action.LEAVE) or self._stays_missing(definition_of(identity))
 

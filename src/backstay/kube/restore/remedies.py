@@ -66,8 +66,8 @@ class Remedies:
         return name_of(identity) if identity.namespace == self._wanted.namespace else full_name_of(identity)
 
     def account_for(self, plan: Plan) -> None:
-        """Attach a suggested fix to each object that the restore skips or deliberately changes. If the user explicitly
-        requested a skipped object, mark it as failed.
+        """Suggest fixes for objects that the restore skips or deliberately changes. A skipped object that the user
+        explicitly requested is normally marked as failed.
         """
         for step in plan.steps:
             if step.is_confined:

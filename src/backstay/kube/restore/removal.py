@@ -3,15 +3,15 @@
 
 The method depends on why the object blocks the restore:
 
-* If it is a recreated PVC, its current volume is retained and the original volume is reserved. The PVC is then deleted,
+* If it is a recreated PVC, its current volume is retained and the original is reserved. The PVC is then deleted,
   followed by the pods that use it.
-* If a finalizer blocks its deletion, its dependents are orphaned and the finalizer is removed.
+* If a finalizer blocks its deletion, its dependents are normally orphaned and the finalizer is removed.
 * If it is storage that is still in use, its data is retained and its finalizers are removed. The pods keep running.
 * If it differs in an immutable field, it is deleted without its dependents.
 
-Volumes are not deleted and workloads are not scaled. Each request is conditional on the object version that was
-checked, so it cannot affect a new object with the same name. If the process is killed, the next restore finds that the
-object either still blocks it or no longer exists.
+Disks are not deleted and workloads are not scaled. Each request is conditional on the object version that was checked,
+so it cannot affect a new object with the same name. If the process is killed, the next restore finds that the object
+either still blocks it or no longer exists.
 """
 
 from collections import Counter
@@ -204,7 +204,7 @@ class Remover:
 
 def _differs(obstacle: Obstacle, found: JsonObject) -> bool:
     """Check whether the live object (`found`) has changed since the plan was made and the object was saved. New content
-    or a new finalizer counts as a change, but a removed finalizer does not.
+    or a new third-party finalizer counts, but a removed finalizer does not.
     """
     fields = written_fields(obstacle.identity, obstacle.living, found, ExportContext())
     has_new_finalizer = not set(foreign_finalizers(found)) <= set(finalizers_of(obstacle.living))

@@ -3,7 +3,7 @@
 A body contains the fields that a user would write in a manifest. Unlike an exported manifest, it also contains:
 
 * The annotations for the last-applied configuration, workload revisions, and PVC and volume binding.
-* All finalizers, because a controller that is not running cannot add its finalizer again. Finalizers are restored only
+* Built-in finalizers, because a controller that is not running cannot add its finalizer again. These are restored only
   in the original cluster, and not for pods or for objects that were terminating.
 * Owner references with the owners' new UIDs, so that cascading deletion still works.
 * `managedFields`, so that a deployment tool's next apply does not conflict.
@@ -75,8 +75,8 @@ def restored_status(identity: Identity, stored: JsonObject, living: JsonObject) 
 
 
 def _for_same_cluster(resource: str, stored: JsonObject, made: JsonObject) -> JsonObject:
-    """Add the fields that are valid only in the object's original cluster: its finalizers and, for a pod, an explicitly
-    set `nodeName`. Finalizers are not added to pods or to objects that were terminating.
+    """Add the fields that are valid only in the object's original cluster: built-in finalizers and a pod's explicitly
+    set `nodeName`. Pods and terminating objects get no extra `metadata.finalizers`.
     """
     finalizers = mapping(stored, "metadata").get("finalizers")
     if finalizers and resource != "pods" and not is_terminating(stored):

@@ -123,9 +123,9 @@ class Restore:
         that object had already been removed.
 
         If `takes_all` is set, the plan also includes the replacements and overwrites that would otherwise only be
-        suggested to the user.
+        suggested.
 
-        Raise `OtherCluster` if the backup is from a different cluster, `PatchInvalid` if a patch fails, or
+        Raise `OtherCluster` if the backup is unexpectedly from another cluster, `PatchInvalid` if a patch fails, or
         `ApiForbidden` if the user cannot read the objects.
         """
         search = ObstacleSearch(
@@ -335,7 +335,7 @@ class Restore:
         """Return the objects lost in the incident that `plan` does not cover and that will not be recreated
         automatically.
 
-        API server errors are propagated.
+        API server errors may propagate.
         """
         planned = {step.reference for step in plan.steps}
         context = self._planner.context

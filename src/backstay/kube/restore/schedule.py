@@ -1,9 +1,9 @@
 """Schedule the writes of individual objects according to their dependencies.
 
-An object is written after its dependencies, and an owner after its dependents. Otherwise the owner's controller would
-create fresh dependents, such as a Secret with a new password, an empty PVC or a first revision. A dependent is
-therefore created without its owner reference, so that it is not garbage-collected, and is linked as soon as the owner
-exists:
+An object is normally written after its dependencies, and an owner after its dependents. Otherwise the owner's
+controller would create fresh dependents, such as a Secret with a new password, an empty PVC or a first revision. A
+dependent is therefore created without its owner reference, so that it is not garbage-collected, and is linked once the
+owner exists:
 
     create Secret, create PVC, create StatefulSet, link PVC, create Database, link Secret, link StatefulSet
 """

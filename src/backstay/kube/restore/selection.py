@@ -29,11 +29,11 @@ class Wanted:
     namespace: str | None = None
     labels: LabelSelector | None = None
     missing_in: Objects | None = None
-    """The cluster's objects at a later point in time (`--missing-in`). If set, only objects that had been deleted by
-    then are restored.
+    """The cluster's objects at a later point in time (`--missing-in`). If set, only objects deleted by then are
+    normally selected.
     """
     overwritten: frozenset[bytes] = frozenset()
-    """The etcd keys of the objects given to `--overwrite` as TYPE/NAME. They are restored regardless of the other filters."""
+    """The etcd keys of the objects to overwrite or replace, given as TYPE/NAME. They are restored regardless of other filters."""
     replaceable: frozenset[Reference] = frozenset()
     """The objects given to `--replace`."""
     excluded: Excluded = NOTHING

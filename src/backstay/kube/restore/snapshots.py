@@ -1,10 +1,10 @@
 """Choose the VolumeSnapshotContent that reconnects a restored VolumeSnapshot to its original data.
 
-The choice depends on the original VolumeSnapshotContent:
+If the data was retained, the choice depends on the original content:
 
 * If it was pre-provisioned, it is unbound from the deleted snapshot and reused.
-* If the snapshot controller created it, it is left unchanged, and a second VolumeSnapshotContent is created with the
-  same snapshot handle.
+* If the snapshot controller created it, it is left unchanged, and a second one is created with the same snapshot
+  handle.
 * If it no longer exists, it is restored from the source.
 """
 

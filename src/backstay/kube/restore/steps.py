@@ -31,11 +31,11 @@ class Action(Enum):
     """
     OVERWRITE = "overwrite"
     CONFLICT = "conflict"
-    """The object is not written, because the live object differs from the source or because a requested address is in use."""
+    """The object is not written, usually because the live object differs from the source or a requested address is in use."""
     KEEP = "keep"
     """The live object already matches the source."""
     LEAVE = "leave"
-    """The object is not written, because a controller recreates it, it is not needed, or it cannot be restored."""
+    """The object is not written, for example because a controller recreates it or it cannot be restored."""
     DEFER = "defer"
     """The object is postponed because the API server cannot currently read objects of its type. After the other writes,
     the restore creates the object if it is missing.
@@ -59,7 +59,7 @@ class ObjectResult(Enum):
     FAILED = "failed"
     """The object is missing or unhealthy."""
     UNKNOWN = "unknown"
-    """The restore does not need the object and could not determine whether it exists."""
+    """The restore skipped the object and could not determine whether it exists."""
 
 
 class Cause(Enum):
@@ -85,7 +85,7 @@ class ObstacleKind(Enum):
     """The reason a live object blocks a restore. The values appear in the JSON output."""
 
     NEW_CLAIM = "new-claim"
-    """The object is a PVC that is not bound to its original volume, although that volume still exists."""
+    """The object is a PVC that is not bound to its original volume, which exists or can be restored."""
     FINALIZER = "finalizer"
     """The object's deletion is waiting for a third-party finalizer."""
     IN_USE = "in-use"
@@ -154,7 +154,7 @@ class Step:
     stored: JsonObject = field(default_factory=dict)
     """The object from the source with the user's patches applied, or an empty mapping if it cannot be read."""
     unpatched: JsonObject | None = None
-    """The original object from the source if a patch changed it, otherwise None."""
+    """The object as it was before patching, or None if no patch changed it."""
     patched_fields: tuple[FieldChange, ...] = ()
     body: JsonObject = field(default_factory=dict)
     """The request body to send to the API server, without owner references."""
@@ -206,7 +206,7 @@ class Step:
     replaced with newer ones that Kubernetes assigned.
     """
     is_named: bool = False
-    """Whether the user specified this object by name, as an argument or with `--overwrite`."""
+    """Whether the user specified this object by name, as an argument or in an option."""
     is_dependency: bool = False
     """Whether the object is in the plan only as a dependency of another object."""
     is_withheld: bool = False
@@ -228,7 +228,7 @@ class Step:
     fate: Fate | None = None
     """What is expected to happen to the data of this PVC or volume snapshot after the restore."""
     prospect: Fate | None = None
-    """What happened to the original volume of a PVC that is now bound to a different one."""
+    """What happened to the original volume of a PVC that is no longer bound to it."""
     obstacle: Obstacle | None = None
     """The live object with the same name that is removed just before this object is created."""
     volume: str = ""
@@ -333,7 +333,7 @@ class Step:
 
 @dataclass(slots=True, kw_only=True)
 class Addition:
-    """A selected object that exists in the live cluster but not in the source. `path` is its API path."""
+    """A live object, normally one that is selected but is not in the source. `path` is its API path."""
 
     identity: Identity
     living: JsonObject
@@ -392,12 +392,12 @@ class Plan:
     next_command: str = ""
     """The suggested command that repeats the restore and replaces the blocking objects."""
     outside: list[Step] = field(default_factory=list)
-    """The steps for related objects outside the selection. These objects were lost in the same incident, and selected
-    objects refer to them.
+    """The steps for related objects outside the selection, such as objects that were lost in the same incident and that
+    selected objects refer to.
     """
     unrelated: list[KubernetesObject] = field(default_factory=list)
-    """The objects that were deleted at about the same time but are unrelated to the selection. No selected object
-    needs, owns or refers to them.
+    """The objects deleted at about the same time that neither the plan nor `whole_command` restores. Most are unrelated
+    to the selection.
     """
     whole_command: str = ""
     """The command that restores the selection together with the related objects in `outside`."""
@@ -442,7 +442,7 @@ class Plan:
 
     @property
     def is_complete(self) -> bool:
-        """Whether the plan is known to make all selected objects match the source."""
+        """Whether the plan has no known failures or unresolved differences."""
         return (
             self.added == self.pruned
             and not self.revoked_bindings

@@ -235,7 +235,7 @@ class StorageSteps:
     def _check_content(self, step: Step) -> str:
         """Return the reason why a missing VolumeSnapshotContent cannot be restored, or an empty string if it can.
 
-        If its VolumeSnapshot still exists, the snapshot data has not been deleted, so it can be restored.
+        If its original VolumeSnapshot still exists, the snapshot data has not been deleted.
         """
         stored = step.unpatched or step.stored
         snapshot = self._living.referred(Reference(step.identity.group, "VolumeSnapshot", *snapshot_named_by(stored)))

@@ -75,10 +75,10 @@ def _workload_uid(pod: JsonObject, living: Living) -> str:
 
 
 def _wanted(workload: JsonObject | None, before: int) -> int:
-    """Return the number of pods that a workload should have after the restore: its desired count, capped at the number
-    of pods in the backup (`before`).
+    """Return the number of pods that a workload should have after the restore: its desired count (at most one for a
+    Job), capped at the backup's pod count (`before`).
 
-    The backup may contain more pods than desired, because a rollout was in progress or nodes have since been removed.
+    The backup may contain more pods than desired, because a rollout was in progress or nodes were removed.
     """
     kind, spec, status = text(workload, "kind"), mapping(workload, "spec"), mapping(workload, "status")
     wanted = spec.get("replicas")

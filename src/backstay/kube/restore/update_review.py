@@ -42,7 +42,7 @@ class UpdateReview:
         """Review the conflicts and overwrites in `plan`, and record in each step's `fixed_fields` the differences that
         an update cannot revert.
 
-        An overwrite is changed to a conflict if it would have no effect or the API server rejects it.
+        An overwrite normally becomes a conflict if it has no effect or the API server rejects it.
         """
         steps = [
             step

@@ -164,10 +164,10 @@ class Verification:
         return [step for step in lacking if step.creator is Creator.CONTROLLER]
 
     def _link(self, step: Step) -> str:
-        """Set the object's references to its owners or its PVC. Return an error message if that fails, or an empty
-        string on success.
+        """Set the object's references to its owners or its PVC. Return an error message on failure, or an empty string
+        on success.
 
-        Raise `TypeUnavailable` if an owner or the PVC cannot be read.
+        `TypeUnavailable` from reading an owner or the PVC is propagated.
         """
         try:
             if patch := link_patch(step, step.living or {}, self._living.read):

@@ -31,7 +31,7 @@ _DIRECTORIES = {
     "flowcontrol.apiserver.k8s.io": "flowcontrol",
     "internal.apiserver.k8s.io": "apiserverinternal",
 }
-"""The protobuf package names that cannot be derived from the first label of the API group, keyed by group."""
+"""The protobuf package names of some API groups. Other names are derived from the first label of the group."""
 
 
 class Field(NamedTuple):

@@ -43,15 +43,15 @@ _LAST = {word: release for release, words in _REMOVED.items() for word in words.
 
 
 def is_served(api_version: str, kind: str, release: Release) -> bool:
-    """Check whether `release` serves this API version and kind. Types that are not built into Kubernetes are assumed to
-    be served.
+    """Check that this API version and kind are not removed in `release`. Types that are not built into Kubernetes are
+    assumed to be served.
     """
     removed = _LAST.get(api_version) or _LAST.get(f"{api_version}:{kind}")
     return (removed is None or release < removed) and is_readable(api_version, kind, release)
 
 
 def is_readable(api_version: str, kind: str, release: Release) -> bool:
-    """Check whether `release` can read stored objects of this type.
+    """Check that `release` is not too new to read objects of this type.
 
     Unknown types are treated as readable, because the decoder reports them separately.
     """

@@ -1,6 +1,6 @@
 """Generate kubeadm-style static pod manifests for a lab's etcd and API server.
 
-The manifests use non-standard ports and omit the flags that the simulated components would ignore.
+The manifests use non-standard ports and omit most flags that the simulated components ignore.
 """
 
 from collections.abc import Mapping

@@ -45,7 +45,7 @@ class Pod:
     words: tuple[str, ...]
     volumes: tuple[Volume, ...]
     problem: str = ""
-    """The reason why the pod cannot be started, or an empty string if it can."""
+    """The manifest error that keeps the pod from starting, if there is one."""
 
 
 def read_pods(directory: Path) -> list[Pod]:

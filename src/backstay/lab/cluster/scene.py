@@ -30,7 +30,7 @@ _TRUTH = "truth.json"
 
 
 class Scene:
-    """A view of a running lab. Responses from etcd are cached, so create a new `Scene` to get current results."""
+    """A view of a running lab. Some results are cached, so create a new `Scene` to get current ones."""
 
     def __init__(self, lab_dir: LabDirectory, settings: LabSettings, *, host: str = "") -> None:
         self.place = lab_dir

@@ -29,7 +29,7 @@ class Address(NamedTuple):
 
 
 def of_client(words: Iterable[str], environment: Mapping[str, str]) -> Iterator[Address]:
-    """Yield the addresses that a client with these arguments and environment variables would connect to."""
+    """Yield the addresses that a client's arguments and environment variables specify."""
     arguments = list(words)
     for flag, value in _flags([*arguments, *_from(environment, "ETCDCTL_", "BACKSTAY_")]):
         if flag in _ASKED:
@@ -42,7 +42,7 @@ def of_client(words: Iterable[str], environment: Mapping[str, str]) -> Iterator[
 
 
 def of_server(words: Iterable[str], environment: Mapping[str, str]) -> Iterator[Address]:
-    """Yield the addresses that a server would listen on or connect to, including the addresses in its configuration file."""
+    """Yield the addresses that a server is configured to listen on or connect to, including those in its configuration file."""
     for flag, value in _flags([*words, *_from(environment, "ETCD_")]):
         if flag == "config-file":
             yield from of_server(_configured(Path(value)), {})

@@ -1,6 +1,6 @@
 """A connection filter that allows processes in a lab to connect only to the lab's own servers.
 
-`__main__` enables the filter when `backstay` runs in a lab, and `tools/launcher.py` performs the same check before it
+`__main__` enables the filter for most commands in a lab, and `tools/launcher.py` performs the same check before it
 starts etcdctl. If the lab has its own network namespace, other servers are unreachable anyway (see `linux_namespaces`).
 This module does not need third-party packages.
 

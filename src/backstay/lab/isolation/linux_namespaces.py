@@ -60,8 +60,8 @@ def mount_disk(mount_point: Path, size_mebibytes: int) -> bool:
 
 
 def room_of() -> str:
-    """Return the identifier of this process's network namespace. The supervisor records the identifier because other
-    processes cannot read it.
+    """Return the ID of this process's network namespace. The supervisor records the ID because other processes cannot
+    always read it.
     """
     return os.readlink("/proc/self/ns/net")
 

@@ -108,7 +108,7 @@ def read_attempt(lab_dir: LabDirectory) -> Attempt | None:
 
 
 def write_attempt(lab_dir: LabDirectory, attempt: Attempt) -> None:
-    """Save the attempt atomically. If a disk error is raised, the previously saved attempt is unchanged."""
+    """Save the attempt atomically, so that a disk error cannot leave it partly written."""
     text = json.dumps({"version": VERSION, **asdict(attempt)}, indent=1)
     with durable_file(LocalDisk(), lab_dir.behind / FILE, replaces=True) as file:
         file.write([text.encode()])

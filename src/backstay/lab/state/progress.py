@@ -18,7 +18,7 @@ VERSION = 1
 
 @dataclass(slots=True)
 class Achievement:
-    """The learner's best result in a lab. `seen` is true if the learner viewed the solution before solving the lab."""
+    """The learner's best result in a lab. `seen` is set when the solution is viewed during an unsolved attempt."""
 
     solved_after: float | None = None
     hints: int = 0

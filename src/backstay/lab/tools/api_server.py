@@ -55,9 +55,7 @@ class Store:
         self._trust.load_cert_chain(flags["etcd-certfile"], flags["etcd-keyfile"])
 
     def ask(self, call: str, body: dict[str, Any]) -> dict[str, Any]:
-        """Send a KV request to etcd and return the decoded response. Raises `OSError` or `http.client.HTTPException` on
-        failure.
-        """
+        """Send a KV request to etcd and return the decoded response. Failures raise `OSError`, `HTTPException` or `ValueError`."""
         connection = http.client.HTTPSConnection(self._address, timeout=_SECONDS, context=self._trust)
         try:
             connection.request("POST", f"/v3/kv/{call}", json.dumps(body))

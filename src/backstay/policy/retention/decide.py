@@ -254,9 +254,9 @@ def kept_by_rules(own: Mapping[str, datetime], every: Sequence[datetime], policy
     """Yield the name of each backup that a retention rule keeps, together with the reason. Both duration-based and
     count-based rules are applied.
 
-    `own` maps the backups to evaluate to their times, oldest first. `every` contains the times of all of the cluster's
-    backups. Retention windows are measured back from the newest of these times, and count-based rules count the periods
-    in which they fall.
+    `own` maps the backups to evaluate to their times, oldest first. `every` contains the times of all eligible backups.
+    Retention windows are measured back from the newest of these times, and count-based rules count the periods in which
+    they fall.
     """
     anchor = max(every)
     for rule in policy.rules:

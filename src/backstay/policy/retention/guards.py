@@ -81,6 +81,6 @@ def refusing(guards: Collection[Guard], allowed: Collection[Guard]) -> tuple[Gua
 
 
 def _shrank(points: Sequence[Point]) -> bool:
-    """Check whether the newest backup has fewer than half as many keys as the previous backup."""
+    """Check whether the latest known key count is less than half of the previous one."""
     known = [point.keys for point in points if point.keys is not None]
     return len(known) > 1 and known[-1] < LEAST_KEYS_LEFT * known[-2]

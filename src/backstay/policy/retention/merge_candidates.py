@@ -1,14 +1,14 @@
 """Finds incremental data files that can be merged without affecting any retained backup.
 
 A backup consists of a base file and the incremental files that follow it, so later backups still need the files of a
-deleted backup. Those files can be deleted only after a merged file has replaced them. Consecutive files can be merged
+deleted backup. Those files can be deleted only after a merged file replaces them. Consecutive files can be merged only
 if no retained backup ends between them.
 
     kept      base a b c d        merged    base (a b) (c d) e
               base a b                      base (a b)
               base a b c d e
 
-Each incremental file is immutable and has exactly one predecessor, so its name identifies all of the files before it.
+Each incremental file is immutable and has exactly one predecessor, so its name identifies all the files before it.
 """
 
 import itertools

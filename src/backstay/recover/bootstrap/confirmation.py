@@ -198,7 +198,7 @@ def _why_not_counted(facts: RecoverFacts, vote: Vote) -> str:
 
 def _vote_commands(facts: RecoverFacts, missing: tuple[str, ...], gone: set[str]) -> str:
     """Return instructions for obtaining the missing votes on which member creates the new cluster. If several members
-    have identical data, every host proposes the one with the lowest member ID.
+    have identical data, the one with the lowest ID is normally proposed.
     """
     equal = [
         line for line in facts.seen if line.is_whole and line.log.last == facts.last_entry and line.name not in gone

@@ -1,6 +1,6 @@
 """Gathers the information needed to bootstrap a cluster on this host, and refuses to replace a healthy cluster.
 
-This module verifies the entire snapshot and queries the other members of the old cluster. It does not modify anything.
+This module verifies the source if needed and queries the old cluster's other members. It does not modify anything.
 """
 
 import secrets
@@ -107,8 +107,8 @@ class RecoverOptions:
     when `recover --hosts` previews a plan, because it stops these hosts before it creates the final plan.
     """
     accounted_for: tuple[str, ...] = ()
-    """The peer URLs of the hosts that `recover --hosts` is going to stop, taken from `ClusterPlan.accounted_for`. A
-    preview of the plan treats these hosts as already stopped.
+    """The names and peer URLs, from `ClusterPlan.accounted_for`, of the members that are lost or that `recover --hosts`
+    will stop. A preview treats them as already stopped.
     """
     former_members: frozenset[str] = frozenset()
     """The names of the members that are recorded in this host's backups but have since left the cluster."""
@@ -120,7 +120,7 @@ class RecoverOptions:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RecoverFacts(HostFacts):
-    """Information about a recoverable host and a verified recovery source. `running` lists the other members that are
+    """Information about a recoverable host and the chosen recovery source. `running` lists the other members that are
     still running.
 
     `adopts_log` is true if the source includes a member's WAL. As a newly elected leader would, the new cluster then
@@ -183,10 +183,10 @@ class RecoverFacts(HostFacts):
 def gather_facts(
     options: RecoverOptions, host: Host, clock: Clock, progress: Progress, stopped: HostPlan | None = None
 ) -> RecoverFacts:
-    """Inspect the host, verify the entire snapshot and query the other members.
+    """Inspect the host, verify the source if needed and query the other members.
 
-    `stopped` is the plan that stopped this host's control plane, or None if the control plane is running. Errors from
-    `gather_host` and from snapshot verification are propagated.
+    `stopped` is the plan that stopped this host's control plane, if any. Errors from `gather_host` and from snapshot
+    verification are propagated.
     """
     found = _host_facts(options, host, clock, stopped)
     own = MemberFiles.of(found.data_directory, found.log_directory)
@@ -251,8 +251,8 @@ def _host_facts(options: RecoverOptions, host: Host, clock: Clock, stopped: Host
 def _examine_source(
     local: LocalSource, own: MemberFiles, options: RecoverOptions, progress: Progress
 ) -> tuple[SourceChoice, _Agreement]:
-    """Verify the recovery source unless the caller has already done so. If the source is a member's data, also compare
-    it with the other members' hashes, which the operator passes with `--seen`.
+    """Verify the recovery source unless the caller has already chosen it. Except in a preview, also compare a member's
+    data with the other members' hashes, which the operator passes with `--seen`.
     """
     choice = options.choice
     compares_hashes = bool(options.seen) and local.files is not None
@@ -474,8 +474,8 @@ def refresh_facts(facts: RecoverFacts, clock: Clock) -> RecoverFacts:
     """Refresh the running members and cluster health in `facts`, because etcd may have started while the operator was
     reviewing the plan.
 
-    Raises `RecoveryOvertaken` if the data of this host's member has changed, because the plan and the safety checks did
-    not take the new data into account.
+    Raises `RecoveryOvertaken` if `has_other_data` finds new data in this host's member, because the plan and the safety
+    checks did not take it into account.
     """
     if has_other_data(facts.data_directory, facts.stamp, was_empty=facts.choice.own_data is Data.NONE):
         raise data_has_changed(facts.cluster_name)

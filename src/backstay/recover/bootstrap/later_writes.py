@@ -14,7 +14,7 @@ from backstay.verdict.state import FIRST_REVISION
 
 
 def refuse_later_writes(work: Work[RecoverPlan]) -> None:
-    """Raise `RecoveryOvertaken` if the member has accepted new writes that the recovery would discard. The check is
+    """Raise `RecoveryOvertaken` if the member has accepted new writes that the plan does not cover. The check is
     read-only, and is skipped once the member's old data has been replaced.
     """
     plan = work.plan

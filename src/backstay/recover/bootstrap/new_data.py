@@ -77,7 +77,7 @@ def build(
 
 
 def check(work: Work[RecoverPlan]) -> Result:
-    """Raise an error if the snapshot is missing or has changed since it was inspected, or if there is not enough disk space."""
+    """Raise an error if the snapshot is missing, its size has changed unexpectedly, or there is not enough disk space."""
     plan = work.plan
     if not file_status.exists(plan.snapshot):
         raise _missing(plan)
@@ -97,7 +97,7 @@ def check(work: Work[RecoverPlan]) -> Result:
 
 
 def restore(work: Work[RecoverPlan]) -> Result:
-    """Create the restored data directory next to the old one, with the same owner and permissions."""
+    """Create the restored data directory with the owner and permissions in the plan."""
     plan = work.plan
     built = plan.snapshot if plan.is_built else work.built
     result = _restore_source(work) if built is None else _move_built(plan, built, work.disk)

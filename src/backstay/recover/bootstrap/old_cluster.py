@@ -216,10 +216,10 @@ def first_answering(urls: Sequence[str], clock: Clock) -> str:
 
 
 def present_store(etcd: Installation, data_directory: Path, clock: Clock) -> PresentStore:
-    """Return the members and revision that this host's etcd reports, falling back to its database file if etcd does not
+    """Return the members and revision that this host's etcd reports, or those in its database file if it does not
     respond.
 
-    The result is empty if etcd has only just created that database.
+    The result is empty if an unresponsive etcd is running on a new database.
     """
     if not is_locked(data_directory / "member" / "snap" / "db"):
         return stored(data_directory)

@@ -69,7 +69,7 @@ _K0S_API_SERVER_SECONDS = 15.0
 
 @dataclass(frozen=True, slots=True)
 class OtherHost:
-    """A host from the old cluster that needs to join the new one, and a URL of its etcd."""
+    """Another host that may join the new cluster, and a URL of its etcd."""
 
     name: str
     url: str

@@ -60,7 +60,7 @@ class RecoverReport:
     backups: tuple[str, ...] = ()
     """The backups taken of the recovered cluster, in the form REPO@BACKUP."""
     problem: str = ""
-    """The result of the health assessment after the recovery, or an empty string if the cluster is healthy."""
+    """The problem that the health assessment found after the recovery, if any."""
     source: SourceRow | None = None
     data_directory: str = ""
     why_incomplete: str = ""
@@ -91,7 +91,7 @@ class RollbackReport:
     journal: str
     notes: tuple[str, ...] = ()
     answers: bool = False
-    """Whether etcd, and the API server if there is one, responded after the rollback."""
+    """Whether etcd and any API server were seen to respond after the rollback."""
     start_command: str = ""
 
 

@@ -143,7 +143,7 @@ def prediction(journal: RecoveryJournal) -> Prediction:
 
 
 def undo(work: Work[RecoverPlan]) -> tuple[str, ...]:
-    """Stop all components and restore the old data directory and manifests. Returns the components that were restarted.
+    """Restore the old data directory and manifests, stopping components if needed. Returns the restarted components.
 
     The rollback does not wait for them to become healthy, because the old state may not have been healthy.
     """

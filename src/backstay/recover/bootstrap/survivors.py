@@ -84,7 +84,7 @@ class Survivor:
     if a remote inspection finds a running etcd that has stored writes.
     """
     lacks_preallocation: bool = False
-    """Whether the last WAL segment is missing the space that etcd preallocates after the last record. This is normal
+    """Whether the last WAL segment is known to be missing the space that etcd preallocates at its end. This is normal
     only in a restored cluster.
     """
 

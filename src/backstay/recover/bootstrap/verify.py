@@ -53,7 +53,7 @@ def prove_in_quarantine(work: Work[RecoverPlan], program: EtcdProgram, predictio
     """Test the restored data directory by starting an isolated etcd (`program`) on a copy of it. etcd's responses are
     compared with the expected results in `prediction`.
 
-    Raises `EtcdDoesNotStart`, `RecoveryUnproven` or a file system error. The copy is always removed. If this process is
+    Raises errors such as `EtcdDoesNotStart` or `RecoveryUnproven`. The copy is always removed. If this process is
     killed, resuming or rolling back the recovery removes the copy.
     """
     plan = work.plan

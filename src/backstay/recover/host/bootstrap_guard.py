@@ -4,8 +4,8 @@ new cluster on an empty disk.
 The kubelet restarts a pod when its manifest changes, so the manifest is edited while it is outside the kubelet's
 directory. The original file is saved next to the recovery journal.
 
-If a rollback leaves a host with an empty disk again, the guard stays in place. Without the guard, etcd would create an
-empty cluster alongside the old one.
+If a rollback leaves one of several members with an empty disk, the guard stays in place. Otherwise, etcd would create
+an empty cluster alongside the old one.
 """
 
 import contextlib
@@ -28,7 +28,7 @@ _ORIGINAL_ENVIRONMENT = "etcd.env.before"
 
 
 def install_guard(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> Result:
-    """Configure etcd so that it cannot bootstrap a new cluster. If the configuration cannot be parsed or written, the
+    """Configure etcd so that it cannot bootstrap a new cluster. If the configuration is invalid or read-only, the
     result contains a note instead.
     """
     component = work.plan.component(ETCD)

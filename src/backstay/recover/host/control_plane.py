@@ -154,8 +154,8 @@ def start_controllers(work: Work[HostPlan]) -> Result:
 
 
 def start_all_again(work: Work[HostPlan], left: Collection[str] = ()) -> tuple[str, ...]:
-    """Start the static pods, StatefulSet pods and other previously running components in order, without waiting for
-    them, and return their names.
+    """Start the static pods, StatefulSet pods and other previously running components in order, without any health
+    checks, and return their names.
 
     Duplicate manifests that were moved aside are also moved back, except for those listed in `left`.
     """
@@ -225,7 +225,7 @@ def _has_lost_new_directory(work: Work[HostPlan], swap: DirectoryExchange) -> bo
 
 
 def _is_of_new_member(work: Work[HostPlan], swap: DirectoryExchange) -> bool:
-    """Check whether the files in etcd's data directory have the member ID that this recovery assigned."""
+    """Check whether etcd's data directory may belong to the member that this recovery created."""
     plan = work.plan
     if isinstance(plan, RecoverPlan):
         member: int = cluster_of(plan).members[0].id
@@ -251,8 +251,8 @@ def put_old_data_back(work: Work[HostPlan], *, written_by: str) -> None:
 
     `written_by` is the name of the recovery step that creates the new directories.
 
-    The control-plane components are stopped only if the original data was actually moved. Otherwise, a component that
-    failed to stop during the recovery would also make the rollback fail.
+    The control-plane components are stopped only if the directory swap has begun. Otherwise, a component that failed to
+    stop during the recovery would also make the rollback fail.
     """
     if not work.journal.has_begun(written_by) or work.journal.state is State.OLD_DATA_BACK:
         return

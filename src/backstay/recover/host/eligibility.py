@@ -73,7 +73,7 @@ def choose_etcd(discovery: EtcdHost, named: Path | None) -> Installation:
 
 
 def can_replace_data(etcd: Installation) -> bool:
-    """Check whether `recover` can stop this etcd installation, replace its data and restart it."""
+    """Check whether `recover` can replace the data of this etcd installation."""
     if etcd.container:
         return not _lost_with_container(etcd) and not etcd.stop_problem
     return etcd.kind in _RECOVERABLE

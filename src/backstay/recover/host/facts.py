@@ -63,8 +63,7 @@ _EVERYWHERE = ("0.0.0.0", "::")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostFacts:
-    """Information about a host whose control plane can be stopped and restarted. Paths are as seen by this process,
-    with symlinks resolved.
+    """Information about a host whose control plane can be stopped and restarted. Paths are as seen by this process.
 
     * `rivals`: duplicate manifests that the kubelet also runs
     * `aside`: the directory to which the manifests were moved to stop the control plane, or None if it has not been
@@ -294,7 +293,7 @@ def _owner(host: Host, etcd: Installation, data_directory: Path) -> Owner:
 
 
 def find_api_server(files: HostFiles, components: tuple[Component, ...]) -> tuple[int | None, str]:
-    """Return the port and address of this host's API server. The port is None if the host has no API server."""
+    """Return the port and address of this host's API server. The port is None if `components` has no API server."""
     component = next((candidate for candidate in components if candidate.name == API_SERVER), None)
     if component is None:
         return None, LOOPBACK

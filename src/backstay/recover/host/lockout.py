@@ -209,8 +209,8 @@ def undecided_error(doubt: str) -> BackstayError:
 
 
 def replaced_keys(saved: Files, files: HostFiles) -> dict[str, str]:
-    """Return the paths of the backed-up CAs and signing keys that differ on the host, mapped to a description of the
-    affected clients.
+    """Return the paths of the client-facing CAs and signing keys that differ from the backup, mapped to a description
+    of the affected clients.
     """
     replaced = {}
     for path in _cluster_keys(saved):
@@ -249,7 +249,7 @@ class _KeyHistory:
     """The backups, by title, that cast doubt on whether the host's keys differ because it was reinstalled."""
 
     holders: list[str] = field(default_factory=list)
-    """Backups from before the data loss that already contain the CAs or signing keys that the host has now."""
+    """Backups of the same cluster that already contain the CAs or signing keys that the host has now."""
     successors: list[str] = field(default_factory=list)
     """Other backups that show that the CAs or signing keys in the recovery source have since been replaced. Such a
     backup is one of the following:
@@ -292,8 +292,8 @@ def _key_history(
 
 
 def _backups_in_use(source: Reading, comparison: SourceComparison) -> Iterator[tuple[Candidate, Relation]]:
-    """Yield each backup and how its data relates to `source`. Backups of a newly installed cluster that was never used
-    are skipped.
+    """Yield each backup and how its data relates to `source`. Backups of a new cluster that was never used are normally
+    skipped.
     """
     backups = [one for one in comparison.reader.candidates if one.kind is Kind.BACKUP and one.backup is None]
     comparison.add(backup.newest for backup in backups if not backup.is_last_resort)

@@ -266,7 +266,7 @@ def install(plan: HostPlan, files: Sequence[HostFile], staged: Path, beside_jour
 
 
 def uninstall(plan: HostPlan, files: Sequence[HostFile], beside_journal: Path, disk: Disk) -> None:
-    """Remove the installed `files`, which remain available in the backup, and restore the files that they replaced."""
+    """Remove the installed `files` and restore the files that they replaced."""
     for file in files:
         uninstall_file(file, _target(plan, file), beside_journal, disk)
 

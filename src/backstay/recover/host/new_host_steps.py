@@ -23,7 +23,7 @@ def restart_kubelet(work: Work[new_host.InstallingPlan]) -> Result:
 
 
 def remove_staging(work: Work[new_host.InstallingPlan]) -> None:
-    """Delete the staging directory for this recovery. Its contents remain available in the repository."""
+    """Delete the staging directory for this recovery."""
     if work.plan.staging is not None:
         remove_tree(work.plan.staging, work.disk)
 

@@ -2,7 +2,7 @@
 
 The CAs and the service account signing key are taken from the backup, as are certificates and kubeconfigs that are
 still valid for this host. Any other certificate is reissued by the backed-up CA. It keeps the host's private key, and
-gets the backed-up subject and both the old and the new SANs.
+normally gets the backed-up subject and the old and new SANs.
 """
 
 import base64

@@ -175,7 +175,7 @@ def _refused_settings(host: Host, etcd: Installation) -> Iterator[Obstacle]:
 def _conflicting_programs(
     host: Host, discovery: EtcdHost, etcd: Installation, components: tuple[Component, ...]
 ) -> Iterator[Obstacle]:
-    """Yield a problem for each other process that is using etcd's ports or database.
+    """Yield problems caused by other processes that use etcd's ports or database.
 
     The check is skipped if the host has a duplicate static pod manifest. The other process could then be an etcd
     started from the duplicate, which is harmless because backstay moves the duplicate aside.
@@ -259,7 +259,7 @@ def _dangerous_flags(etcd: Installation) -> Iterator[Obstacle]:
 
 
 def _api_server_certificates(files: HostFiles, components: tuple[Component, ...]) -> Iterator[CertificatePaths]:
-    """Yield the certificates that the API server's manifest refers to, if they are files on the host."""
+    """Yield the API server's serving and etcd client certificates, if they are files on the host."""
     for component in components:
         if component.name == API_SERVER and component.supervisor is Supervisor.STATIC_POD:
             with contextlib.suppress(OSError, ValueError):  # An unreadable manifest is reported by `facts`.

@@ -37,9 +37,7 @@ _SAME_AUTHORITY = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PeerSettings:
-    """A member's peer connection settings. They contain no secrets and can be sent as JSON. An empty field means that
-    the value is unknown.
-    """
+    """A member's peer connection settings. They contain no secrets and can be sent as JSON. Unknown values are left empty."""
 
     name: str
     urls: tuple[str, ...] = ()

@@ -1,4 +1,4 @@
-"""Compares a joining member with the cluster before the member is promoted, using the revision, the key count and the
+"""Compares a joining member with the cluster before and after its promotion, using the revision, the key count and the
 first keys.
 
 A new member can end up with incomplete data. If the leader's Raft log starts at entry 1, the leader sends only the log

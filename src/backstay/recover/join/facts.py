@@ -176,8 +176,8 @@ def gather_join(
 
 
 def refuse_healthy_member(facts: JoinFacts, cluster_name: str) -> None:
-    """Protect this host's member from being replaced by mistake. Raise `ClusterHealthy` if it is serving requests or
-    has writes that the rest of the cluster is missing. The user can override the check by typing the member's name.
+    """Protect this host's member from being replaced by mistake. Raise `ClusterHealthy` if the join needs confirmation,
+    for example because the member is serving requests. The user can override the check by typing the member's name.
     """
     if facts.why_healthy and cluster_name != facts.cluster_name:
         raise errors.ClusterHealthy(
@@ -198,9 +198,7 @@ def _ask_cluster(options: JoinOptions, credentials: Credentials, clock: Clock) -
 
 
 def _no_answer_error(options: JoinOptions, problem: BackstayError) -> BackstayError:
-    """Return the error to raise if the member list cannot be fetched, because the cluster either has no quorum or is
-    unreachable.
-    """
+    """Return the error to raise if the member list cannot be fetched, for example because the cluster has no quorum."""
     if isinstance(problem, WITHOUT_LEADER):
         return errors.JoinRefused(
             "the cluster has no quorum, so it cannot accept a new member",
@@ -308,8 +306,8 @@ def _refuse_halving(replaced: Member | None, others: Sequence[Member]) -> None:
 def _refuse_at_risk(
     others: Sequence[Member], urls: Sequence[str], credentials: Credentials, clock: Clock
 ) -> list[EndpointHealth]:
-    """Raise an error unless all other members are healthy voting members with identical data. Returns their health
-    check results.
+    """Raise an error if another member is unhealthy, is not a voter or is found to have different data. Returns their
+    health check results.
     """
     located = locate_members(others, with_short_deadline(urls, credentials), clock)
     unstarted = [other for other in others if other.member_id not in located]

@@ -1,6 +1,6 @@
 """Builds the plan for joining a cluster, which the CLI displays, the operator confirms and the journal stores.
 
-The functions are pure. IDs are hexadecimal and durations are estimates.
+Planning is read-only. IDs are hexadecimal and durations are estimates.
 """
 
 from collections.abc import Iterator
@@ -49,8 +49,8 @@ class JoinPlan(new_host.InstallingPlan):
     voters: tuple[str, ...] = ()
     """The names of the voting members that keep running during the join."""
     may_lose_writes: bool = True
-    """Whether replacing the member's data may discard writes. This is False only if the member's readable data was
-    checked and all of its writes are already in the cluster.
+    """Whether replacing the member's data may discard writes. This is False only if `founder` is empty and the operator
+    does not have to type the member's name.
     """
     gone: tuple[str, ...] = ()
     """The members that the operator has declared permanently lost. They are not included in `remaining`."""

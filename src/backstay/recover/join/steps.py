@@ -1,6 +1,6 @@
 """The steps that join this host to a cluster, called by the `recovery` module.
 
-Each step first checks the state of the cluster and the disk, so that a join can be resumed after the process is killed:
+Each step can safely be repeated, so that a join can be resumed after the process is killed:
 
     killed after                 the resumed join finds                and continues by
     the old member was removed   no member at this host's address      adding a learner

@@ -67,9 +67,9 @@ class MemberFiles:
 class LocalSource:
     """A snapshot file or data directory on this host, with the options needed to read it.
 
-    * `log`: the WAL directory, if it is outside the data directory
+    * `log`: the WAL directory, if it is not `member/wal`
     * `rolled_with`: the member whose WAL is replayed on top of the snapshot
-    * `fetched`: the temporary directory that `path` was written to, or None if `path` already existed
+    * `fetched`: the temporary directory for fetched or staged files, or None if there is none
     * `is_read_back`: whether this process wrote the file and computed its SHA-256 by reading it back
     """
 
@@ -125,8 +125,7 @@ class Candidate:
     """A possible source for a recovery. `options` are the `recover` options that select it, and `id` identifies it in a
     `RecoveryRecord`.
 
-    `time` is for display and does not affect the selection. Numeric fields are None if they are unknown until the data
-    is read.
+    `time` is mainly used for display and sorting. Numeric fields are None if they are unknown until the data is read.
     """
 
     name: str
@@ -154,19 +153,19 @@ class Candidate:
     is_held: bool = False
     """Whether the backup has a retention hold because etcd appears to have lost data after it was taken (a history break)."""
     is_suspected: bool = False
-    """Whether the retention hold is based only on a drop in the number of keys."""
+    """Whether the data loss behind the hold is only suspected or largely repaired."""
     is_before_gap: bool = False
     """Whether later backups were taken without being compared with this one, so that a data loss in between could have
     gone unnoticed.
     """
     is_released: bool = False
-    """Whether an operator has acknowledged a data loss (history break) that occurred after this backup."""
+    """Whether an operator has acknowledged a later data loss or allowed this backup to expire."""
     is_before_deletion: bool = False
     is_set_aside: bool = False
     """Whether this directory was moved aside by a recovery or a join."""
     is_last_resort: bool = False
-    """Whether to use this source only if no other source is usable. This applies to abandoned or imported data, to
-    backups with a different cluster name, and to backups from a spare (non-production) host.
+    """Whether to use this source only if no other source is usable. Examples are abandoned data, old imports, backups
+    with a different cluster name, and backups from a spare (non-production) host.
     """
     history: Callable[[], Source] | None = None
     """For a candidate in a change archive, a function that opens the archive with its full revision history. The file
@@ -226,7 +225,7 @@ class Candidate:
 
     @property
     def is_before_proven_break(self) -> bool:
-        """Whether the backup has a retention hold because etcd's revision history diverged or all of its data was lost."""
+        """Whether the backup has a retention hold for a proven data loss that has not been largely repaired."""
         return self.is_held and not self.is_suspected
 
     @property

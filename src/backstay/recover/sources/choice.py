@@ -104,7 +104,7 @@ class SourceChoice:
     is_named: bool
     notices: tuple[str, ...] = ()
     why_not_newest: str = ""
-    """A message identifying another source that has, or may have, data missing from the selected source."""
+    """The reason why the selected source may not have the newest data, for example because another source has more."""
     replaces_new_cluster: bool = False
     """Whether the local member's data directory contains an empty or unrelated cluster."""
     lasting_keys: int = 0
@@ -124,7 +124,7 @@ class SourceChoice:
     reported by the other hosts.
     """
     rolled_file: Path | None = None
-    """The database file produced by replaying the WAL onto a backup. It exists only while the reader is open."""
+    """The database file produced by replaying the WAL onto the source. It exists only while the reader is open."""
     companions: Callable[[], Sequence[CompanionFile]] = tuple
     unread: UnreadBackup | None = None
     """The selected backup, if it still has to be fetched. It is set only while the local source (`local`) does not exist yet."""
@@ -280,7 +280,7 @@ def _worth_reading(comparison: SourceComparison, chosen: Reading, usual: Sequenc
 def _lacks(
     comparison: SourceComparison, chosen: Reading, others: Sequence[Candidate], elsewhere: OtherHostSources
 ) -> list[str]:
-    """Return a message for each source that has, or may have, data missing from `chosen`."""
+    """Return messages about the sources that have, or may have, data missing from `chosen`."""
     # If the recovery replays this member's WAL, skip the sources whose data is already in that WAL, as reported by the
     # other hosts.
     if chosen.local.reads_log_of(comparison.member.files):
@@ -340,7 +340,7 @@ def _against_newest_backup(comparison: SourceComparison, chosen: Reading) -> tup
 
 
 def _under_its_name(facts: SourceFacts, chosen: Reading) -> SourceFacts:
-    """Return `facts` with the source's name as its description, because the name of a temporary file is not meaningful
+    """Return `facts`, described by the source's name if the data is in a temporary file, whose name is not meaningful
     to the operator.
     """
     if chosen.local.fetched is None and chosen.local.rolled_with is None:
@@ -536,8 +536,8 @@ def _doubts(comparison: SourceComparison, reading: Reading, title: str) -> Itera
 
 
 def _fates(comparison: SourceComparison, chosen: Candidate, released: Collection[Candidate]) -> Iterator[str]:
-    """Yield a notice for each backup that is protected from deletion because of possible data loss, stating whether it
-    will expire after the recovery. The recovery lifts this protection only from backups that its plan has listed or
+    """Yield a notice for each backup except `chosen` that is protected from deletion because of possible data loss,
+    stating whether it will expire after the recovery. The recovery releases only backups that its plan has listed or
     compared.
     """
     for backup in (one for one in comparison.reader.candidates if one is not chosen):
@@ -618,7 +618,7 @@ def _preview(
 
 def _rows(comparison: SourceComparison, chosen: Reading) -> list[SourceRow]:
     """Build the rows for the table of recovery sources. If the chosen source is the local member's latest data, the row
-    for each other source shows how much data would be lost by using that source instead.
+    for an earlier source may show how much data would be lost by using that source instead.
     """
     head = chosen.state.fingerprint
     is_last = not why_not_all(chosen.local, chosen.why_incomplete, comparison.member.files)

@@ -1,10 +1,10 @@
 """Compares the candidate sources of a recovery with each other, using the rule in `history.heads`.
 
 A source is excluded if it is corrupt, is empty, belongs to another cluster or was abandoned by an earlier recovery. An
-unreadable source is treated as unknown, never as absent.
+unreadable source is normally treated as unknown, not as absent.
 
 This host may have stored a summary (fingerprint) of a backup. The summary is enough for the comparison, so that backup
-is fetched only if it may be selected.
+is fetched only if its data is needed.
 """
 
 import logging
@@ -171,8 +171,8 @@ class SourceComparison:
     def settled_revisions(self, state: KnownState) -> tuple[int, int]:
         """Return the first and last revision of the range in `state` that has already been checked for mass deletions.
 
-        The backups in this range were compared with each other, and no mass deletion in it is waiting to be
-        acknowledged.
+        The backups in this range were compared with each other. If any are on hold, the range ends at the newest of
+        them.
         """
         backups, held = self._backups_in(state)
         first = min((other.compared_since for other in backups if other.compared_since), default=0)
@@ -340,8 +340,8 @@ class SourceComparison:
         return self.is_own(candidate) or candidate.remembered is not None or bool(whole and self.has_origin(whole))
 
     def _backups_in(self, state: KnownState) -> tuple[list[KnownState], list[KnownState]]:
-        """Return two lists: the backups whose data is contained in `state`, and those among them that are under a
-        retention hold.
+        """Return two lists: the backups whose data is contained in `state`, and those among them that are on hold,
+        except `state`.
         """
         backups = [other for other in self.states.values() if other.is_backup and state.relation_to(other).contains]
         return backups, [other for other in backups if other.is_before_loss and other is not state]
@@ -350,7 +350,7 @@ class SourceComparison:
         """If the history of `candidate` contains a mass deletion, add the revision just before the deletion as another
         recovery source.
 
-        A deletion that happened between two backups is considered only if it caused a backup to be put on hold.
+        A deletion between two backups that were compared is considered only if it caused a backup to be put on hold.
         """
         state = self.states[candidate]
         if candidate.is_before_deletion or self.left_out.get(candidate, EMPTY) is not EMPTY:

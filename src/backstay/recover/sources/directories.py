@@ -72,7 +72,7 @@ def of_directory(files: MemberFiles, problem: str = "") -> Candidate:
 
 
 def _is_unfinished(directory: Path) -> bool:
-    """Check whether `directory` was written by a restore but has never been served by etcd."""
+    """Check whether `directory` was written by a restore but was never put into service."""
     return is_temporary(directory) or (
         _KEPT not in directory.name and any(part in directory.name for part in _UNFINISHED)
     )

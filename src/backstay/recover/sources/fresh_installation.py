@@ -36,7 +36,7 @@ _USERS = (KeyKind.USER, KeyKind.USER_EXPIRING)
 
 
 def may_be_fresh(state: Fingerprint) -> bool:
-    """Check whether `state` has few enough keys to be a fresh installation, so that reading them with `is_fresh` is worthwhile."""
+    """Check whether `state` could be a fresh installation, so that reading its keys with `is_fresh` is worthwhile."""
     keys = state.keys
     return keys is not None and keys.count(*_USERS) <= _MOST_OBJECTS and key_hash(KUBEADM_CONFIG) in keys.hashes
 

@@ -33,8 +33,8 @@ from backstay.verdict.state import FIRST_REVISION, HERE, RaftLog, Source
 class Inventory:
     """The recovery sources found on one host.
 
-    `known` lists the sources that the host has compared. `dismissed` lists the sources that had no additional data.
-    Both identify a source by its `shared_name`, which is the same on all hosts.
+    `known` lists the sources that the host has compared. `dismissed` lists the sources that are older or excluded. Both
+    identify a source by its `shared_name`, which is the same on all hosts.
     """
 
     sources: tuple[Source, ...] = ()
@@ -62,7 +62,7 @@ class Inventory:
 def sources_of(comparison: SourceComparison, candidates: Sequence[Candidate], host: str) -> dict[Source, Candidate]:
     """Return the recovery sources that this host contributes to the cluster assessment:
     * the local member's data
-    * each source whose data is not already contained in another source on this host
+    * the best usable sources on this host (see `SourceComparison.heads`)
     * each encrypted source that could be relevant but cannot be read without a private key
     """
     usual = [candidate for candidate in candidates if not candidate.is_last_resort]
@@ -93,9 +93,7 @@ def sources_of(comparison: SourceComparison, candidates: Sequence[Candidate], ho
 
 
 def known_sources(comparison: SourceComparison) -> tuple[Source, ...]:
-    """Return the recovery sources for this cluster that have already been compared, including the local member's data.
-    No further data is read.
-    """
+    """Return the recovery sources for this cluster that have already been compared, including the local member's data."""
     usable = (one for one in comparison.states if comparison.is_own(one) or one not in comparison.left_out)
     return tuple(_source(comparison, one, host=HERE) for one in usable)
 

@@ -64,8 +64,7 @@ _NEVER = datetime.min.replace(tzinfo=UTC)
 class Reading:
     """A candidate source for a recovery, opened for reading.
 
-    * `time`: when the cluster had this data. If only part of a data directory is used, this is the earliest possible
-      time
+    * `time`: when the cluster had this data. If only part of a data directory is used, this is an estimate
     * `base`: the backup onto which later changes were replayed
     * `why_incomplete`: why writes may be missing. It is empty only if the data includes every write that the data
       directory's member acknowledged
@@ -171,7 +170,7 @@ class Reader(Closing):
         return self._read.get(candidate)
 
     def verify(self, reading: Reading) -> Reading:
-        """Verify every key-value record and store the result in `reading.facts`. Raises the same errors as `examine`."""
+        """Verify every key-value record and set `reading.facts`, unless it is already set. Raises the same errors as `examine`."""
         if reading.facts is None:
             local = reading.local
             digest = _CheckedDigest() if local.is_read_back and local.rolled_with is None else None

@@ -2,8 +2,8 @@
 follows them.
 
 After a disk is wiped, scheduled backups continue and save the empty cluster. Those backups start a new history, so the
-useful backups are the last ones of the previous history. Without a private key, only backup lineages and timestamps can
-be read.
+useful backups are the last ones of the previous history. Without a private key, only metadata such as timestamps can be
+read.
 """
 
 import os
@@ -49,11 +49,11 @@ from backstay.verdict.source_options import SourceOptions
 
 MOST_HISTORIES = 8
 BACKUPS_PER_HISTORY = 3
-"""The number of recent backups to consider from each revision history. The older ones are fallbacks in case the latest
-is corrupt.
+"""The number of backups to consider at the end of each recent revision history. The older ones are fallbacks in case
+the latest is corrupt.
 
-This many scheduled backups are always considered too, because the most recent backups may all be unscheduled ones that
-depend on the same full backup.
+This many scheduled backups are considered too, because the most recent backups may all be unscheduled ones that depend
+on the same full backup.
 """
 
 

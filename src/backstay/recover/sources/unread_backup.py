@@ -1,7 +1,7 @@
 """Defers reading a backup until the recovery plan is confirmed, then restores it directly into the new data directory.
 
-Planning needs only the backup's manifest, its small database buckets and the summary of its data (fingerprint) that is
-stored on this host. When recovering to the end of the change archive, planning also reads the archive batches.
+Planning reads the backup's manifest, its small database buckets, a few keys such as Secrets, and this host's summary of
+its data (fingerprint). When recovering to the end of the change archive, planning also reads the archive batches.
 """
 
 import os

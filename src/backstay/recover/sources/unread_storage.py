@@ -34,8 +34,8 @@ class UnreadStorage(NamedTuple):
 
 
 def first_unread_storage(reader: Reader) -> UnreadStorage | None:
-    """Return the first location whose backups could not be listed, or None. Locations that do not exist are ignored
-    because they contain no backups.
+    """Return the first location whose backups could not be listed, or None. `SourceNotFound` is ignored because such a
+    location contains no backups.
     """
     for location in (one for one in reader.candidates if one.kind is Kind.LOCATION and not one.id):
         problem = reader.attempt(location)

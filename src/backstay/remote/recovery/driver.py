@@ -319,9 +319,7 @@ class Driver:
         return tuple(found.values())
 
     def _must_end_first(self) -> bool:
-        """Check whether the previous plan has stopped the old cluster and must be resumed or rolled back before a new
-        plan can start.
-        """
+        """Check whether the previous plan must be resumed or rolled back before a new plan can start."""
         if self._state not in (State.RUNNING, State.ROLLING_BACK):
             return False
         if self._last_plan.source is None or any(map(self._is_gone, self._last_plan.hosts)):

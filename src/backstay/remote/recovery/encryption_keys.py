@@ -1,8 +1,8 @@
 """Provides each host's API server with the encryption keys that the recovered data requires. These functions run on the
 remote hosts.
 
-Each host stores its new EncryptionConfiguration before any journal is created, so that --resume needs neither a backup
-nor a private key.
+Each host stores its new EncryptionConfiguration before any journal is created, so that --resume does not have to read
+it from a backup.
 """
 
 from collections.abc import Mapping

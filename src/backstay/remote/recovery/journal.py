@@ -33,7 +33,7 @@ from backstay.verdict.state import Unfinished
 class ClusterJournal(Journal):
     """One host's copy of a multi-host recovery plan, and the state of that plan.
 
-    `own` is this host's entry in `plan`. `components` lists the control-plane components if the host does not run etcd.
+    `own` is this host's entry in `plan`. `components` lists the components to restart if the host does not run etcd.
     """
 
     def __init__(self, path: Path, lines: list[dict[str, Any]], disk: Disk, clock: Clock) -> None:

@@ -186,8 +186,8 @@ def restart_later(session: Session, request: Request) -> None:
 
 
 def _later_pki(session: Session) -> SavedPki:
-    """Return the stored certificates and keys. They are kept with the journal of the most recent recovery, so that
-    rolling that recovery back also removes them. Raises `RecoveryAbsent` if there has been no recovery.
+    """Return the stored certificates and keys. They are kept with the journal of a recovery, normally the latest, so
+    that rolling it back also removes them. Raises `RecoveryAbsent` if there has been no recovery.
     """
     if (awaited := awaited_pki(session.host, session.disk, session.clock.now())) is not None:
         return awaited

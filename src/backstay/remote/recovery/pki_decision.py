@@ -41,7 +41,7 @@ class PkiDecider:
     preview: Preview
 
     def decide(self, ask: AskPki) -> PkiDecision:
-        """Decide whether to restore the backed-up CAs. Raises `StartPrevented` if the hosts would end up with different CAs."""
+        """Decide whether to restore the backed-up CAs. May raise `StartPrevented` if the hosts' CAs would end up different."""
         lockout = self.preview.lockout
         if self.hosts.statefulset or self.founder not in self.installed:
             return PkiDecision(omissions=lockout.notices)

@@ -41,9 +41,7 @@ class PlannedHost:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PlannedSource:
-    """The source of the new cluster's data. The recovery aborts if it would restore different data or lose more than
-    was planned.
-    """
+    """The source of the new cluster's data. The recovery aborts if it would restore older data or lose more than was planned."""
 
     options: SourceOptions
     row: SourceRow
@@ -109,7 +107,7 @@ class ClusterPlan:
     """Whether the member that creates the new cluster was serving requests in a multi-member cluster when the plan was
     made. This is recorded because it cannot be determined once the member has been stopped.
 
-    If it was, a recovery from that member's data directory keeps exactly the data that clients could read from it.
+    If it was, a recovery from that member's data directory normally keeps the data that clients could read there.
     """
     unreadable: tuple[str, ...] = ()
     """Human-readable descriptions of the values that an API server will be unable to decrypt."""

@@ -75,7 +75,7 @@ class Planner:
 
     @property
     def saved_pki(self) -> SavedControlPlane | None:
-        """The backed-up control-plane files. Set only if the hosts have different CAs, and only after `plan` has been called."""
+        """The control-plane files to store. Set only if the hosts have different CAs, and only after `plan` has been called."""
         return self._pki.saved
 
     def plan(self, wanted: SourceOptions, ask: Ask) -> ClusterPlan:

@@ -147,7 +147,7 @@ def read_files(session: Session, request: Request, source: SourceOptions) -> tup
 def bootstrap_options(
     request: Request, source: SourceOptions, seen: tuple[Survivor, ...], *, is_preview: bool
 ) -> RecoverOptions:
-    """Return the options for creating the new cluster on this host. They are equivalent to running
+    """Return the options for creating the new cluster on this host. They are similar to running
     `recover --from SOURCE --seen LINE`, where each LINE summarises another host's data.
     """
     return RecoverOptions(

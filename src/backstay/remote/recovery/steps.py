@@ -269,8 +269,8 @@ def _finish[Report: (RecoverReport, JoinReport)](
 
 
 def _refuse_other_result(confirmed: PlannedSource, plan: RecoverPlan) -> None:
-    """Raise `SourceChanged` if `plan` would restore different data from what the operator confirmed, or would lose more
-    data.
+    """Raise `SourceChanged` if `plan` would restore a different revision from the confirmed one, or would no longer
+    keep every write.
 
     The only exception is that a member's WAL may have grown between the confirmation and the time its etcd was stopped.
     """

@@ -249,8 +249,8 @@ class _Connector:
         return session, text(pod, "spec", "nodeName")
 
     def _require_volume(self, name: str) -> None:
-        """Raise `LayoutUnsupported` if the Job needs etcd's data but the pod keeps it on ephemeral storage. That
-        storage is private to the pod, so the Job would see only an empty directory.
+        """Raise `LayoutUnsupported` if the Job needs etcd's data but a pod without PVCs keeps it on ephemeral storage.
+        That storage is private to the pod, so the Job could not see the data.
         """
         if self._needs_volumes and not self._set.claims_of(name) and ends_with_pod(self._set, name):
             raise errors.LayoutUnsupported(

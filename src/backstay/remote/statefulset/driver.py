@@ -84,8 +84,8 @@ class StatefulSetDriver(Driver):
         return plan, losses
 
     def record(self, entry: Entry) -> None:
-        """Do nothing, because a Job has no repository to record the event in. The CronJob's next backup records the
-        recovery or its rollback.
+        """Do nothing, because a Job has no repository to record the event in. The CronJob's next backup records a
+        recovery, but not a rollback.
         """
 
     def _snapshot_reminder(self) -> str:

@@ -34,7 +34,7 @@ _CONFLICT = 409
 
 def joining(container: JsonObject) -> JsonObject | None:
     """Return a copy of `container` with the initial cluster state set to `existing`, or None if a script or
-    configuration file sets that state.
+    configuration file may set it.
     """
     line = "\0".join(words_of(container))
     variables = [one for one in mappings(container, "env") if one["name"] != _VARIABLE]
@@ -57,8 +57,8 @@ def pod_in_replacement(statefulset: StatefulSet) -> str:
 
 
 class JoinTemplate:
-    """Applies the StatefulSet changes needed to replace `pod`. The methods are idempotent and raise `ComponentStuck` if
-    a change cannot be applied.
+    """Applies the StatefulSet changes needed to replace `pod`. The methods are idempotent and may raise
+    `ComponentStuck` or an API error.
     """
 
     def __init__(self, statefulset: StatefulSet, pod: str, clock: Clock) -> None:

@@ -42,7 +42,7 @@ class PodControl:
         self._started: dict[str, datetime] = {}
 
     def require_permissions(self) -> None:
-        """Check permissions by performing each kind of change as a dry run. Raises `ApiForbidden` if one is not allowed."""
+        """Check permission to scale and to patch and delete pods, using dry runs. Raises `ApiForbidden` if one is not allowed."""
         self._set.scale(0, is_dry_run=True)
         self.require_permissions_for(self._set.pod_names[0])
 

@@ -2,8 +2,8 @@
 
     pause rolling updates -> remove the member, add a learner -> recreate the pod -> promote -> resume updates
 
-The other members have every acknowledged write, and none of them is restarted. If the command is rerun, it waits for a
-learner that is still catching up, and otherwise starts from the beginning.
+The other members have every acknowledged write, and none of them is restarted. If the command is rerun, it keeps a new
+member that is healthy or still catching up, and otherwise starts again.
 """
 
 import re
@@ -84,9 +84,7 @@ def pods_without_data(statefulset: StatefulSet) -> list[str]:
 
 
 def pod_to_replace(statefulset: StatefulSet) -> str:
-    """Return the pod whose member can be replaced automatically, or "" if there is none. `doctor` recommends `recover`
-    only for this pod.
-    """
+    """Return the pod whose member can be replaced automatically, or "" if there is none."""
     if len(statefulset.pod_names) < _FEWEST_MEMBERS:
         return ""
     if (begun := pod_in_replacement(statefulset)) in statefulset.pod_names:

@@ -2,7 +2,7 @@
 (docs/formats/repository.md, section 11).
 
     timeline    what a repository can restore and where the gaps are; the main entry point
-    batches     data files of class `log`, each with a few seconds of records and signed metadata
+    batches     data files of class `log`, each with a range of revisions and signed metadata
     notes       the signed metadata in each batch
     index       finds the batches that follow a backup by their names
     chains      orders those batches and determines which are valid

@@ -1,5 +1,5 @@
-"""Reads and writes the batches of the change archive. A batch is a data file of class `log` that contains a few seconds
-of key-value records, and the archiver writes one every few seconds.
+"""Reads and writes the batches of the change archive. A batch is a data file of class `log` that contains key-value
+records, and the archiver normally writes one every few seconds.
 
 Batches form a chain. The first batch starts at the revision of the backup that it follows. Each later batch starts
 where the previous one ends, and links to it by storing the SHA-256 from the previous batch's name in its `before`

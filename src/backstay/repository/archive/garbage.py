@@ -26,8 +26,8 @@ def garbage_batches(
     """Return the archive batches in `candidates` that are no longer needed, grouped by the ID of the preceding backup.
     `stored` lists the repository's objects under `runs/` and may also include the manifests.
 
-    Without a private key, a batch can be identified as unneeded only if the revision history of the preceding backup
-    has been pruned.
+    Batches that cannot be decrypted are identified as unneeded only if the revision history of the preceding backup has
+    been pruned.
     """
     archive = ArchiveReader(repository, catalogue.points, stored)
     found: dict[str, list[Blob]] = {}

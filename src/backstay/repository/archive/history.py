@@ -2,7 +2,7 @@
 
 The archive batches are first verified against the snapshot: after applying the same compaction, they must contain
 exactly the snapshot's records. Any records that are not part of the backup's current state are then stored as its
-revision history. After that, the batches are no longer needed.
+revision history. This normally makes the batches redundant.
 """
 
 from collections.abc import Iterable, Iterator

@@ -2,8 +2,8 @@
 copying and incorrect clocks change them.
 
 A batch's name normally identifies the preceding backup. Version 0.2 named batches by date instead, so these *dated*
-batches must be opened to find their backup. There may be hundreds of thousands of them, so all batches are opened only
-for the days between the backup and the next one. For every other day, a few batches are sampled in case the archiver's
+batches must be opened to find their backup. There may be hundreds of thousands of them, so all batches are normally
+opened only for the days between the backup and the next one. For other days, a few are sampled in case the archiver's
 clock was wrong.
 """
 

@@ -4,8 +4,8 @@ all that a restore to a later point in time needs from those batches.
 A day of changes may have millions of records but few distinct keys, so the condensed form can replace hundreds of
 batches. Each batch is read only once and is hashed in the same pass.
 
-If the batches cannot be condensed, callers merge them instead. `changes_cache.py` caches the result on the host, so
-that only newer batches have to be decoded the next time.
+If the batches cannot be condensed, callers merge them instead. `changes_cache.py` may cache the result on the host, so
+that only newer batches have to be decoded next time.
 """
 
 from bisect import bisect_right
@@ -83,8 +83,8 @@ def known_changes(window: Window, revision: int) -> LastChanges | None:
 
 
 def last_changes(repository: Repository, window: Window, revision: int) -> LastChanges | None:
-    """Return the last change to each key in the archive batches of `window`, up to `revision`. The last few batches are
-    not included. Raises `ObjectDamaged` or a storage error.
+    """Return the last change to each key in the archive batches of `window`, up to `revision`. The last few batches may
+    be left out. Raises `ObjectDamaged` or a storage error.
 
     Returns None if there are only a few batches, the Rust extension is unavailable, the keys need too much memory or a
     record is unsupported.

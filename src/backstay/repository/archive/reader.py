@@ -60,7 +60,7 @@ class ArchiveReader:
 
     @cached_property
     def exists(self) -> bool:
-        """Whether any changes between these backups were archived. This does not require a private key."""
+        """Whether the backups' lineages have any archived changes. This does not require a private key."""
         return bool(self._successors) or not all(self.index(lineage).is_empty for lineage in self._lineages)
 
     @property
@@ -113,7 +113,7 @@ class ArchiveReader:
 
     def needs_batches(self, point: Manifest) -> bool:
         """Check whether the archive batches that follow the backup `point` are still needed, because they may be the
-        only copy of some restore point. Returns True if this cannot be determined or the private key is unavailable.
+        only copy of some restore point. Returns True if the key for the last numbered batch is unavailable.
         """
         complete = self._complete(point)
         if complete is None or complete.next is None or not self._replaces_batches(complete):
@@ -187,7 +187,7 @@ class ArchiveReader:
 
         Archiving continues while the next backup is being taken, so the last batches can contain changes that are newer
         than that backup. The archiver normally writes those changes again after the new backup, but it may be killed
-        first. The batches are therefore redundant only if each of their restore points is in `complete` or in the range
+        first. If the last batch can be read, each of its restore points must therefore be in `complete` or in the range
         after it.
 
         Batches that have forked into branches are never redundant, because a backup includes only one branch.

@@ -1,7 +1,7 @@
 """The timeline of a repository: its restore points and the gaps between them.
 
-Every command that lists, restores, verifies, copies or deletes archived changes relies on this module. `spans` converts
-the timeline into the rows of `backstay list`, and `garbage` finds the archive batches that no restore point needs.
+Most commands that work with archived changes rely on this module. `spans` converts the timeline into the rows of
+`backstay list`, and `garbage` finds the archive batches that no restore point needs.
 
 * A restore point (`State`) is a backup, a revision in a backup's history or a revision in the change archive.
 * A second is restorable if a backup was taken during it or the change archive recorded it.
@@ -110,8 +110,8 @@ class Timeline:
     """The timeline of restore points that a list of backups provides. The backups (`points`) must be in the same order
     as in the repository's catalogue.
 
-    Data is read lazily, so any method may raise a storage error. Corruption in the change archive does not raise an
-    error. Instead, it shortens the period that can be restored and is reported in `problems`.
+    Data is read lazily, so any method may raise a storage error. Corruption in the change archive does not normally
+    raise an error. Instead, it shortens the restorable period and is reported in `problems`.
     """
 
     def __init__(self, repository: Repository, points: Sequence[Manifest]) -> None:
@@ -120,7 +120,7 @@ class Timeline:
 
     @property
     def has_archive(self) -> bool:
-        """Whether any changes between these backups were archived. This does not require a private key."""
+        """Whether the backups' lineages have any archived changes. This does not require a private key."""
         return self._archive.exists
 
     @cached_property
@@ -276,8 +276,8 @@ class Timeline:
         """Check whether changes may be missing from the archive between the restore point `state` and the Unix time
         `second`.
 
-        The time after the newest restore point does not count as a gap. Neither does the time before archiving began or
-        after it ended, when only backups were taken.
+        The time after the newest restore point does not normally count as a gap. Neither does a period before or after
+        archiving in which only backups were taken.
         """
         seen = int((state.time or state.point.time).timestamp())
         if seen >= second:
@@ -293,8 +293,8 @@ class Timeline:
         return following is not None and self._identity(following) != self._identity(state)
 
     def newest(self) -> Newest:
-        """Return the most recent restore point: the last backup, or the last archived revision that follows it. Raises
-        `KeyUnavailable` if it cannot be decrypted.
+        """Return the most recent restore point: normally the last backup, or the last revision archived after it.
+        Raises `KeyUnavailable` if it cannot be decrypted.
         """
         last = without_outdated(self.repository, self.points)[-1]
         own = self.after(last)
@@ -363,8 +363,8 @@ class Timeline:
         return found
 
     def continues(self, older: Manifest, newer: Manifest) -> bool:
-        """Check whether two consecutive backups belong to the same revision history, without reading any other backup.
-        Raises `KeyUnavailable` if either cannot be decrypted.
+        """Check whether two consecutive backups belong to the same revision history, without reading other backups. May
+        raise `KeyUnavailable` if either cannot be decrypted.
         """
         if older.lineage != newer.lineage:
             return False
@@ -399,7 +399,7 @@ class Timeline:
         return {(point.lineage, point.writer, own.series): point.sequence for point, own in comparisons if own}
 
     def agrees(self, window: Window, other: State, revision: int) -> bool:
-        """Check whether `revision` contains the same writes in the restore point `other` as in the archive batches of
+        """Check whether `revision` ends with the same write in the restore point `other` as in the archive batches of
         `window`.
 
         Equal revision numbers are not enough, because a restored etcd reuses them for different writes.
@@ -461,14 +461,14 @@ class Timeline:
         return window.last_noted is not None and time_of(window.last_noted[0]) < _seen(state) - _CLOCK_TOLERANCE
 
     def _reaches_beyond(self, point: Manifest, time: datetime) -> bool | None:
-        """Check whether any batch after the backup `point` has a timestamp later than `time`. Returns None if the batch
-        names do not contain timestamps.
+        """Check whether the last batch after the backup `point` is later than `time`. Returns None if the batch names
+        do not contain timestamps.
         """
         last = self.last_archived(point)
         return None if last is None else last > time
 
     def _end_after(self, point: Manifest) -> ArchiveEnd | None:
-        """Return the end of the change archive that follows the backup `point`, or None if nothing was archived there."""
+        """Return the end of the change archive at or after the backup `point`, or None if nothing was archived there."""
         windows = self.after(point)
         if not self._archive.is_locked(point):
             if not windows:

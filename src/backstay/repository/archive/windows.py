@@ -34,9 +34,9 @@ class Window:
     batches: tuple[Batch, ...] = ()
     next: Manifest | None = None
     problem: errors.BackstayError | None = None
-    """The error from the unusable archive batch that prevents restoring beyond revision `end`, or None."""
+    """The error from an unusable archive batch that may prevent restoring past revision `end`, or None."""
     reach: int = 0
-    """The highest revision in any readable archive batch after the backup `point`. It is higher than `end` if the
+    """The highest revision in any readable archive batch after `point`, or 0 if `next` is set. It exceeds `end` if the
     archive has a gap with more changes after it.
     """
     is_branch: bool = False

@@ -65,8 +65,8 @@ class Lineage:
 
     @cached_property
     def branching(self) -> Manifest | None:
-        """The manifest with which this chain of backups branched off from another chain, or None if it did not. This is
-        the chain's first backup, and the only manifest that has a `parent`.
+        """The manifest with which this chain of backups branched off from another chain, normally its first backup.
+        None if the chain did not branch off or the manifest was pruned.
         """
         return next((manifest for manifest in self.manifests if manifest.parent is not None), None)
 
@@ -209,7 +209,7 @@ class Catalogue:
 
 
 def read_catalogue(repository: Repository) -> Catalogue:
-    """Read all manifests into a catalogue. Corruption is recorded in the catalogue, and only storage errors are raised."""
+    """Read all manifests into a catalogue. Corruption is recorded in the catalogue, and storage errors are propagated."""
     found = []
     for lineage, numbers in listed_manifests(repository).items():
         read = read_lineage(repository, lineage, numbers)

@@ -7,11 +7,11 @@ manifest:
 * If the two are identical, the commit succeeded and only the storage's response was lost.
 * Otherwise, the writer processes the other manifest and retries with the next number.
 
-Every commit therefore takes all earlier commits into account. Pruning deletes files only after it has made its own
-commit.
+Every commit therefore takes all earlier commits into account. Pruning deletes a backup's files only after a commit
+lists them.
 
-A manifest that a writer has seen before must still exist, unless pruning has declared it obsolete (it is below the
-pruning floor). If it has disappeared for any other reason, the repository has been rolled back.
+A manifest that a writer has seen before must still exist, unless it is below the pruning floor or was written off as
+lost. If it has disappeared for any other reason, the repository has been rolled back.
 """
 
 import hashlib

@@ -1,9 +1,9 @@
-"""Generate the IDs of backup chains (lineages). An ID includes a hash of the etcd cluster ID, so that a host can
-recognise its cluster's chain without a decryption key (docs/formats/history.md).
+"""Generate the IDs of backup chains (lineages). An ID includes a hash of the etcd cluster ID, if known, so that a host
+can recognise its cluster's chain without a decryption key (docs/formats/history.md).
 
     5d1c9f3a 77e2 b014      seed; hash of the seed (identifies this format); hash of the seed and the etcd cluster ID
 
-Earlier releases generated all 16 digits randomly, so their IDs do not identify a cluster.
+Earlier releases generated random IDs, which do not identify a cluster.
 """
 
 import hashlib

@@ -1,7 +1,6 @@
 """Helpers for searching backups when some are locked, meaning that no available key can decrypt them.
 
-Without a private key, a host can read only its own backups from the last 24 hours. Every search therefore follows these
-rules:
+Without a private key, a host can read only its own most recent backups. Every search therefore follows these rules:
 
 * It proceeds from the newest backup to the oldest and stops as soon as it has a result.
 * A locked backup that cannot affect the result does not require a key.

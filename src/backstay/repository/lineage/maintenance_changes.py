@@ -7,8 +7,8 @@ section 3).
     merge    {"rows": [{"run": "runs/...", "replaces": ["runs/...", "runs/..."]}]}           merges data files
     sweep    {"points": [3, 4], "deleted": ["runs/..."], "floor": {"sequence", "sha256"}}    prunes backups and files
 
-`points` contains the sequence numbers of backups in the manifest's own lineage. A `sweep` is committed before anything
-is deleted, so it takes every earlier commit into account and is seen by every later committer. Manifests below `floor`
+`points` contains the sequence numbers of backups in the same lineage. A `sweep` is committed before the listed files
+are deleted, so it takes every earlier commit into account and is seen by every later committer. Manifests below `floor`
 may be deleted.
 """
 

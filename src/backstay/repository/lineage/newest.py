@@ -31,8 +31,8 @@ maintenance commits.
 
 
 def read_newest(repository: Repository, cluster: str) -> Catalogue | None:
-    """Read only the newest backups of `cluster` and return them as a catalogue. If `cluster` is empty, the repository's
-    only cluster is used.
+    """Read only the newest backups of `cluster` and return them as a catalogue. If the repository has only one lineage,
+    `cluster` is ignored.
 
     Return None if this shortcut is not possible, in which case the caller must read the whole catalogue. Storage errors
     are propagated.

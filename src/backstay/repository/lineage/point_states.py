@@ -12,8 +12,8 @@ A `Row` lists the consecutive data files from which a merged file was created. T
 backup that contains all of them, including backups taken after the merge. A backup that contains only some of them is
 unchanged.
 
-Anyone with a writer's key can create maintenance commits, so these commits alone never cause a deletion: `retention`
-re-applies the policy to each backup and verifies each merged file.
+Anyone with a writer's key can create maintenance commits, so before deleting files, `retention` verifies each merged
+file and normally re-applies the policy to each backup.
 """
 
 import hashlib

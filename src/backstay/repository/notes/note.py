@@ -27,8 +27,8 @@ class Dated(Protocol):
 
 
 Signer = Callable[[Repository, str], "str | None"]
-"""A function that looks up the public key that signed a record in the repository. It returns the label of the key's
-owner, or None if the key is not trusted for this kind of record.
+"""A function that looks up the public key that signed a record in the repository. It returns a string that identifies
+the signer, or None if the key is not trusted for this kind of record.
 """
 
 
@@ -49,7 +49,7 @@ def read_notes[Note: Dated](
     """Read the signed notes of one kind, such as tags, and return (object name, note) pairs, oldest first. Only objects
     under `prefix` that match the pattern `name` are read.
 
-    `decode` is called with a note's fields and the signer's label. Notes that are corrupt, untrusted or concurrently
+    `decode` receives a note's fields and the result of `signer`. Notes that are corrupt, untrusted or concurrently
     deleted are skipped. Storage errors are propagated.
 
     A note in a newer format raises `RepositoryNewer`. If such a tag were skipped, its name would resolve to an older

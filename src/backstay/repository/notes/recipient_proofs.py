@@ -4,9 +4,9 @@
 
     proofs/20261125/5d1c9f3a77e2b014     signed by a trusted writer or by the repository's root key
 
-The test decrypts the recipient's key slot for every key epoch. It then uses the recovered key to decrypt the private
-section of a manifest from that epoch, which also detects a slot that contains the wrong key. The result records how
-many epochs could be decrypted. A recipient's last successful test is the newest one that decrypted all epochs.
+The test decrypts the recipient's key slot for every key epoch. If the epoch has a retained backup, the test also
+decrypts its manifest's private section, which detects a slot that contains the wrong key. The result records how many
+epochs could be decrypted. A recipient's last successful test is the newest one that decrypted all epochs.
 """
 
 import re

@@ -31,8 +31,8 @@ _NAME = re.compile(rf"{object_names.RELEASES}[0-9a-f]{{16}}")
 class Release(NamedTuple):
     """A signed record that allows the listed backups to expire.
 
-    `compared_with` is the ID of a later backup that was compared with them and showed no data loss. It is empty if an
-    operator allowed them to expire manually.
+    `compared_with` refers to a later backup that was compared with them, normally by its ID. It is empty if an operator
+    allowed them to expire manually.
     """
 
     time: datetime

@@ -24,7 +24,7 @@ lazy from backstay.repository.notes.note import read_notes
 PREFIX = "tags/"
 EXTRA_TAG = "extra-backup"
 TEXT = re.compile(r"[A-Za-z_][A-Za-z0-9._+-]{0,62}")
-"""The pattern for a tag. Together with `_RESERVED`, it excludes anything that `--at` would parse as an ID, time or revision."""
+"""The pattern for a tag. Together with `_RESERVED`, it excludes what `--at` would parse as an ID, revision or absolute time."""
 
 _NAME = re.compile(r"tags/[0-9a-f]{16}")
 _RESERVED = re.compile(r"latest|before-delete|[0-9a-f]{4,16}(-[0-9]+)?")

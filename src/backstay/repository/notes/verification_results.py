@@ -3,7 +3,7 @@ software.
 
     facts/20261125/5d1c9f3a77e2b014
 
-Whenever backstay reports a backup as verified, the level and date come from these records. They do not reveal anything
+Commands such as `show` take a backup's verification level and date from these records. They do not reveal anything
 about a backup's content, so they are not encrypted. Results are ignored unless they are signed by a trusted writer.
 """
 

@@ -3,8 +3,8 @@
 
     write-offs/5d1c9f3a77e2b014
 
-The lists are loaded on first use. A write-off neither hides a backup nor permits a deletion, so creating one does not
-give a maintenance host any additional privileges.
+The lists are loaded on first use. A write-off neither hides nor deletes an intact backup, so creating one does not give
+a maintenance host any additional privileges.
 """
 
 import re

@@ -39,11 +39,11 @@ class BackupDraft:
     companions: CompanionsDraft | None = None
     lineage: str = ""
     """The chain of backups (lineage) to add this backup to, if the host has no record of its previous backup. If empty,
-    the cluster's newest lineage is used.
+    the newest lineage is normally used.
     """
     differs: str = ""
     """The reason why etcd's data does not follow on from the previous backup, if the caller knows one. If set, the
-    backup starts a new chain of backups (lineage).
+    backup normally starts a new chain (lineage).
     """
     next_lineage: str = ""
     """The chain of backups (lineage) to use if etcd's data does not follow on from the previous backup (see `differs`).
@@ -52,8 +52,8 @@ class BackupDraft:
     public: PublicFacts = NO_FACTS
     """The results of the caller's checks on the backup, to be stored unencrypted in the manifest.
 
-    They may include a comparison with an earlier backup. Even without one, the backup is recorded as compared if this
-    host has a record of the previous backup.
+    They may include a comparison with an earlier backup. Without one, the backup may be marked as not compared if this
+    host has no record of the previous backup.
     """
     archived: Callable[[WriterMemory, int], Archived | None] = _no_archive
     """A callback that reads the change archive from the previous backup up to a given revision. It returns the records,

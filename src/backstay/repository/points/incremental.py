@@ -1,6 +1,6 @@
 """Decide whether the next backup can be incremental or must be a full backup.
 
-A full backup is required if the last one is too old or if any data files of the previous backup were pruned, lost or
+A full backup is required if the last one is too old or if any data files that would be reused were pruned, lost or
 corrupted. This module reads only unencrypted documents, so it does not need a private key. An incremental backup never
 builds on a merged data file, because without a private key the writer cannot verify that it is equivalent to the
 original files.
@@ -77,8 +77,8 @@ def swept_since(repository: Repository, memory: WriterMemory) -> str:
 
 
 def lost_run(repository: Repository, memory: WriterMemory) -> str:
-    """Return the reason why the last backup's data files cannot be reused, or an empty string if they all exist and
-    none is reported as corrupt.
+    """Return the reason why the last backup's data files cannot be reused, such as loss or reported corruption, or an
+    empty string if they can.
     """
     wanted = _remembered(memory)
     # List only the directories that contain these files, because the lineage may have 100,000 archive batches.

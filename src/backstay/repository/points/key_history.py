@@ -42,8 +42,8 @@ class KeyHistory:
         self._runs: dict[str, tuple[Sequence[StoredRecord], Sequence[Position]]] = {}
 
     def versions(self, *, only_backups: bool = False) -> Iterator[Version]:
-        """Yield the key's versions, newest first. A version is yielded once for each backup and each archive window
-        that contains it.
+        """Yield the key's versions, newest first. A version may be repeated for each backup and archive window that
+        contains it.
         """
         timeline = self._timeline
         if timeline.has_archive and not only_backups:

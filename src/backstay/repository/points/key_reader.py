@@ -1,7 +1,7 @@
 """Read keys from a backup without restoring it, at any revision that its data files contain.
 
-Data files are sorted by key and have a frame index. Reading one key requires one frame from each file, reading a range
-requires the overlapping frames, and reading all keys requires one pass over the files. Nothing is written to disk.
+Data files are sorted by key and have a frame index. Reading one key requires about one frame from each file, reading a
+range requires the overlapping frames, and reading all keys requires one pass over the files.
 
 Each frame is authenticated when it is read. Additional checks depend on the type of read:
 
@@ -95,8 +95,8 @@ class PointView:
             yield from _deleted_keys(reader, revisions, seek)
 
     def alive_fields(self, at: int) -> Iterator[RecordFields]:
-        """Yield the `fields` of all keys that exist at revision `at`. This is faster than `alive` because values are
-        not decoded in Python.
+        """Yield the `fields` of all keys that exist at revision `at`. This can be faster than `alive` by not decoding
+        values in Python.
         """
         if at == self.revision and self.point.has_digest:
             return (fields for fields in self._whole_fields(is_state=True) if not fields[-1])
@@ -161,7 +161,7 @@ class PointView:
         """Return all records of one key, oldest first, including records that etcd compacted after an earlier backup.
 
         If etcd compacted a key's deletion before the next backup, the exact revision of the deletion is unknown and the
-        result contains a deletion at that backup's revision.
+        result contains a deletion at a later revision.
         """
         found: dict[tuple[int, int], StoredRecord] = {}
         ends: dict[tuple[int, int], int] = {}

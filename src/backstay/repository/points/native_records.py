@@ -1,4 +1,4 @@
-"""Process the key-value records of backups in the Rust extension, without creating Python objects for them.
+"""Process the key-value records of backups in the Rust extension, mostly without creating Python objects.
 
 If a function returns None, the caller falls back to the Python implementation in `reader`, `merge`, `source` and
 `repository.external_sort`.
@@ -55,8 +55,8 @@ _KINDS = bytes(_STATE if flags == NEWEST | PUT else _OTHERS if flags < DOOMED el
 
 
 def spilled_bytes(point: PointReader) -> int:
-    """Return a lower bound for the temporary disk space that `sorted_point` needs for this backup. The result is 0 if
-    the full backup on which it is based fits in memory.
+    """Estimate the temporary disk space that `sorted_point` needs for this backup. The result is 0 if the full backup
+    on which it is based fits in memory.
     """
     if point.facts.file.size <= _PART_BYTES:
         return 0

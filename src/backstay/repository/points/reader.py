@@ -109,7 +109,7 @@ class PointReader:
 
     @contextmanager
     def watched(self, report: Callable[[int], None]) -> Iterator[None]:
-        """Call `report` with the size of each chunk read from storage while the context is active."""
+        """Call `report` with the size of each chunk read from data files opened within the context."""
         unwatched = self._store
         self._store = WatchedStore(unwatched, report)
         try:

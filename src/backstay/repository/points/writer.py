@@ -51,8 +51,8 @@ def back_up(
     Raises `Usage` for an invalid cluster name, and `ObjectMissing` or `ObjectDamaged` if the storage lost or modified
     data files. May also raise `RepositoryRolledBack`, `CommitLost` or a storage error.
 
-    After an error, the backup normally does not exist. The exception is a commit that succeeded but whose response was
-    lost; the backup is then complete.
+    After an error, the backup normally does not exist. However, if the manifest was already stored when the error
+    occurred, the backup is complete.
     """
     require_cluster(draft.cluster)
     if writer.epoch is not None:

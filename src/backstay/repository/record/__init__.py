@@ -5,5 +5,5 @@
     segments    stores, merges and reads the signed files
     events      creates entries for backups, history breaks and deletions
 
-Backups do not depend on the audit log, and a failure to write it never fails a command.
+Backups do not depend on the audit log, and most commands succeed even if writing it fails.
 """

@@ -86,7 +86,7 @@ class Entry:
     level: str = ""
     """For a drill (restore test), the verification level that it reached."""
     previous: datetime | None = None
-    """For a backup, the time of the cluster's previous backup, ignoring backups of stale data. This makes it possible
+    """For a backup, the time of its lineage's previous backup, ignoring backups of stale data. This makes it possible
     to detect that the previous backup's entry is missing from the audit log.
     """
     keys: int | None = None
@@ -116,7 +116,7 @@ class Entry:
     that reports a change to them (`auth_changed`).
     """
     user: str = ""
-    """The login name of the operator who performed the action, or an empty string for a scheduled action."""
+    """The login name of the operator who performed the action, or an empty string if none was recorded."""
     count: int | None = None
     """For a restore, the number of objects or etcd keys written. For a defragmentation, the number of members."""
     until: datetime | None = None

@@ -1,7 +1,7 @@
 """Write audit log entries for the operations that commands perform.
 
 These functions do not raise errors, because a logging failure must not fail an operation that has already completed. If
-entries are missing as a result, `backstay report` shows that period as unknown.
+entries are missing, `backstay report` may show that period as unknown.
 """
 
 import logging

@@ -7,9 +7,8 @@ Hosts only add files, so they need neither a lock nor delete permission. A host 
 of one level into a segment of the next level, as in a log-structured merge tree. A year of hourly backups can therefore
 be read with about twenty requests.
 
-A merged segment lists the segments that it covers, which readers skip and pruning deletes. A merge therefore copies
-each entry verbatim, including fields that only a later release understands. A segment that uses an unknown feature
-raises `RepositoryNewer`.
+A merged segment lists the segments that it covers, which readers skip and pruning deletes. A merge therefore preserves
+even the fields that only a later release understands. A segment that uses an unknown feature raises `RepositoryNewer`.
 """
 
 import hashlib

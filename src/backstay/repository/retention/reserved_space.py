@@ -20,7 +20,7 @@ PIECES = 4
 PIECE_BYTES = 64 << 10
 _EXPENDABLE = ("gc/", "pins/", "facts/")
 _KEPT = 10
-"""The number of newest objects that are always kept under each prefix in `_EXPENDABLE`."""
+"""The number of newest non-placeholder objects kept under each prefix in `_EXPENDABLE`."""
 
 
 def keep_room(store: BlobStore) -> None:

@@ -30,8 +30,8 @@ class FrameIndex(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Footer:
-    """The footer of a data file that covers revisions (`start`, `end`]. `before` and `after` are the digests of the
-    data at `start` and `end`.
+    """The footer of a data file that covers revisions (`start`, `end`]. `before` and `after`, if set, are the data
+    digests at `start` and `end`.
     """
 
     kind: ObjectClass

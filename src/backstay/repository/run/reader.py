@@ -2,7 +2,7 @@
 returned.
 
 A full read normally also verifies the SHA-256 in the file name, whereas a partial read relies on frame authentication
-and on `authenticate`. Only one window of encrypted bytes and one frame are held in memory.
+and on `authenticate`. Most reads hold only one window of encrypted bytes and one frame.
 """
 
 import hashlib

@@ -159,7 +159,7 @@ def write_entries(
     salt: bytes,
     spill: Path,
 ) -> WrittenRun:
-    """Write a data file from the entries of the buckets other than `key`."""
+    """Write a data file from bucket entries or control-plane files."""
     frames = _frames(entries, encode_entries, _entry_index, _entry_size)
     return _RunWriter(facts, repository, epoch, salt, spill).write(frames)
 

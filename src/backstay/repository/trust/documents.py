@@ -1,7 +1,7 @@
 """Trust documents, which list who may write to and read a repository. They are numbered and signed by the root key.
 
 The root key is needed only to change these lists, so it can be kept offline. The newest document is authoritative. Each
-document contains the SHA-256 of the previous one, so a missing or replaced document is detected.
+document contains the SHA-256 of the previous one, so tampering with earlier ones is detected.
 
 A document can introduce a new root key, which signs all later documents. The new key must also sign that document,
 because otherwise anyone with the old key could attribute an arbitrary list to the new key.

@@ -1,6 +1,6 @@
 """Rotate a repository's private keys: the recovery kit, the identities that decrypt backups, or both.
 
-Each epoch (at most a day) has its own encryption key. A key slot is a file that contains this key, encrypted for one
+Each epoch (usually a day) has its own encryption key. A key slot is a file that contains this key, encrypted for one
 identity. The steps are:
 
     1  add a key slot for each new identity to every epoch
@@ -64,7 +64,7 @@ class KeyReplacement:
 class Replaced:
     """The result of a key rotation.
 
-    Each epoch (at most a day) has its own encryption key, which is stored in a separate key slot for each recipient.
+    Each epoch (usually a day) has its own encryption key, which is stored in a separate key slot for each recipient.
     `unopened` lists the epochs that at least one new private key cannot decrypt. `locked` lists the other epochs in
     which an old recipient's slot could not be deleted.
     """
@@ -73,7 +73,7 @@ class Replaced:
     unopened: frozenset[EpochId]
     locked: frozenset[EpochId]
     keeps_versions: bool
-    """Whether the storage has versioning enabled, so that deleted key slots remain as older versions."""
+    """Whether the storage is known to be versioned, so that deleted key slots remain as old versions."""
     hosts: tuple[str, ...]
     """The hosts that take the backups."""
 
@@ -116,7 +116,7 @@ def replace_keys(
 
 
 def _add_slots(repository: Repository, replacement: KeyReplacement, progress: Progress) -> frozenset[EpochId]:
-    """Give the new private keys access to the backups and test them (steps 1 and 2). Each epoch, which lasts at most a
+    """Give the new private keys access to the backups and test them (steps 1 and 2). Each epoch, which usually lasts a
     day, has its own encryption key. Return the epochs that at least one of the new private keys cannot decrypt.
     """
     rewrap(repository, plan_rewrap(repository, tuple(replacement.recipients), remove_stale=False), progress)

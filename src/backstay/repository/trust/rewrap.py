@@ -96,7 +96,7 @@ def plan_rewrap(
     is set, also find the slots of all other recipients so that they can be removed.
 
     Removal needs the current list of recipients, because an older trust document may omit a valid recipient, which
-    would then lose its slots. With `remove_stale`, `RepositoryRolledBack` is therefore raised if a trust document is
+    would then lose its slots. With `remove_stale`, `RepositoryRolledBack` is raised if a backup's trust document is
     missing.
     """
     if remove_stale:

@@ -89,7 +89,7 @@ def require_root(repository: Repository, root: SigningKey) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Revocation:
-    """A revoked writer and its backups that are no longer trusted, oldest first."""
+    """A revoked writer and its backups that are no longer trusted."""
 
     writer: TrustedWriter
     ignored: tuple[Manifest, ...]

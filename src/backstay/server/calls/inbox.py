@@ -125,7 +125,7 @@ class Inbox:
         self._is_stopping = True
 
     def end_streams(self) -> None:
-        """Close all open streams with "server stopped" so that clients can reconnect to another member."""
+        """Close most open streams with "server stopped" so that clients can connect to another member."""
         for number, open_call in list(self._open.items()):
             if open_call.outgoing is not None:
                 self._cancelled(open_call, number)

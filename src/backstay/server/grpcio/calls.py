@@ -1,4 +1,4 @@
-"""grpcio method handlers that put each call into the inbox and wait for the response."""
+"""grpcio method handlers that put calls into the inbox and wait for the responses."""
 
 import asyncio
 import logging

@@ -46,7 +46,7 @@ _CODE_LENGTHS = bytes.fromhex(
 
 
 class Http2Guard:
-    """A validator for the HTTP/2 data sent by one client. `heard` is called with each literal `:authority` value."""
+    """A validator for the HTTP/2 data sent by one client. `heard` receives most literal `:authority` values."""
 
     def __init__(self, heard: Callable[[str], None] | None = None) -> None:
         self._heard = heard

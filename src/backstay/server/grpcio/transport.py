@@ -71,7 +71,7 @@ class GrpcTransport:
             )
 
     async def wait(self) -> None:
-        """Wait until the transport has stopped. Raises `JournalStopped` or `StoreDefect` if the server has failed."""
+        """Wait until the transport has stopped. If the server has failed, raise the error that caused the failure."""
         assert self._over is not None, "wait comes after start"
         await asyncio.shield(self._over)
 
@@ -81,7 +81,7 @@ class GrpcTransport:
         return self._server is not None
 
     def refuse_new(self) -> None:
-        """Reject new gRPC and HTTP calls and close all streams. Calls that are in progress continue."""
+        """Reject new gRPC and HTTP calls and close most streams. Calls in progress continue."""
         if self._server is not None:
             self._is_stopping = True
             self.inbox.refuse_new()

@@ -123,8 +123,8 @@ class _Observer:
     watched: WatchStream
     leader: bytes = b""
     read_at: int = 0
-    """The revision at which the leader was last read from the database. Events up to this revision are ignored because
-    that read already reflects them.
+    """The revision at which the leader was last re-read after a deletion. Events up to this revision are ignored
+    because that read already reflects them.
     """
 
 

@@ -34,7 +34,7 @@ class Snapshot(NamedTuple):
 
 class Hosting(Protocol):
     """The services that the server process provides to the handler. All methods are non-blocking and must be called on
-    the event loop thread.
+    the database thread.
     """
 
     def require_unchanged(self) -> None:

@@ -19,7 +19,7 @@ class _Read(NamedTuple):
 
 
 class LongReads:
-    """A round-robin scheduler for long reads. Other calls wait for at most one slice, regardless of how many reads are
+    """A round-robin scheduler for long reads. Other calls normally wait for at most one slice, however many reads are
     in progress.
     """
 

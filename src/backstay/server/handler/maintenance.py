@@ -31,7 +31,7 @@ from backstay.store.responses import AlarmAnswer
 
 SNAPSHOT_CHUNK = 32 << 10
 MOST_HASHES = 16
-"""The maximum number of running or queued hash computations. Each one keeps old records in memory until it finishes."""
+"""The maximum number of running or queued hash requests. Each one keeps old records in memory until it finishes."""
 
 BAD_TRANSFEREE = Refusal("FailedPrecondition", "etcdserver: bad leader transferee")
 BAD_DOWNGRADE_FORMAT = Refusal("InvalidArgument", "etcdserver: wrong downgrade target version format")

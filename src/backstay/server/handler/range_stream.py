@@ -1,8 +1,8 @@
 """The RangeStream RPC from etcd 3.7, which returns the result of a Range in chunks that are all read at the same
 revision.
 
-The first chunk contains 10 keys. The number of keys is doubled after a small chunk and halved after a very large one.
-The last chunk also contains the header, `more` and `count`.
+The first chunk has up to 10 keys. This limit is doubled after a small chunk and halved after a very large one. The last
+chunk also contains the header, `more` and `count`.
 """
 
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""Encode event batches as WatchResponse messages. Events that are sent to many watchers are encoded only once.
+"""Encode event batches as WatchResponse messages. Events sent to many watchers are normally encoded only once.
 
 In this wire layout, protobuf tags are in hex and optional fields are in brackets:
 
@@ -96,8 +96,8 @@ class WatchMessages:
 
 
 class _Fragments:
-    """A builder that packs events into messages smaller than `limit` bytes, unless a single event is too large to fit.
-    Each item of `messages` is a list of byte strings that begins with `start`.
+    """A builder that packs events into messages of up to about `limit` bytes, unless a single event is too large. Each
+    item of `messages` is a list of byte strings that begins with `start`.
     """
 
     def __init__(self, start: bytes, limit: int) -> None:

@@ -114,7 +114,7 @@ class HttpConnection(asyncio.Protocol):
 
     @property
     def _announced_chunk(self) -> int:
-        """The declared size of the chunk being received. h11 does not expose this value publicly."""
+        """The remaining size of the chunk being received. h11 does not expose this publicly."""
         reader = getattr(self._h11, "_reader", None)
         return int(getattr(reader, "_bytes_in_chunk", 0))
 

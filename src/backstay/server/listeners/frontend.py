@@ -60,11 +60,11 @@ class Frontend(Protocol):
         ...
 
     async def wait(self) -> None:
-        """Wait until the frontend has stopped. Raises `JournalStopped` or `StoreDefect` if the server has failed."""
+        """Wait until the frontend has stopped. If the server has failed, raise the error that caused the failure."""
         ...
 
     def refuse_new(self) -> None:
-        """Reject new connections and calls, and close all streams. Calls that are in progress continue."""
+        """Reject new connections and calls, and close most streams. Calls in progress continue."""
         ...
 
     async def stop(self, grace_seconds: float) -> None:

@@ -1,7 +1,7 @@
 """Build the rustls configuration for the native transport from a listener's certificate files.
 
 rustls does not support legacy ciphers or uncommon elliptic curves. If the settings require them, `wire_tls` raises
-`Unservable` before the server starts listening, and the server falls back to the grpcio frontend with OpenSSL.
+`Unservable` before the server accepts clients, and the server falls back to the grpcio frontend with OpenSSL.
 """
 
 import ssl

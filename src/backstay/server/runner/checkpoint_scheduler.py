@@ -196,7 +196,7 @@ class Checkpointing:
             return path.open("rb")  # `snapshot_file` unlinks the path, but the open file remains readable.
 
     def close(self) -> None:
-        """Abort any running checkpoint. The data directory remains valid even if the checkpoint is incomplete."""
+        """Abort or wait for any running checkpoint. An incomplete checkpoint leaves the data directory valid."""
         self._is_closing = True
         self._builder.stop()
         if self._thread is not None:

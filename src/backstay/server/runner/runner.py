@@ -75,9 +75,7 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class RunningOptions:
-    """Options for running the embedded server. The member and cluster IDs in `engine` are replaced by the IDs stored in
-    the data directory.
-    """
+    """Options for running the embedded server. The member and cluster IDs in `engine` are replaced when the runner is created."""
 
     store: StoreOptions = field(default_factory=StoreOptions)
     client_urls: tuple[str, ...] = ("http://localhost:2379",)
@@ -98,7 +96,7 @@ class RunnerTools:
 
 
 class Numbers(NamedTuple):
-    """A point-in-time sample of the values exported as metrics. Sizes are in bytes."""
+    """A point-in-time sample of the server's statistics. Sizes are in bytes."""
 
     revision: int
     compact_revision: int

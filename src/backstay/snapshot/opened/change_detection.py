@@ -51,8 +51,8 @@ def unchanged(
     """Return the current `stat` result for an open file, or None if its content may have changed since the earlier
     result `before`.
 
-    If the file originally ended with a SHA-256 trailer, pass it as `sha256`. It is used to verify the content if only
-    the ctime has changed.
+    If the file originally ended with a SHA-256 trailer, pass it as `sha256`. It is used to verify the content after a
+    rename, link or `chmod`.
     """
     now = settled(descriptor)
     if (now.st_size, now.st_mtime_ns) != (before.st_size, before.st_mtime_ns):

@@ -188,7 +188,7 @@ def _database_of(opened: contextlib.ExitStack, path: Path) -> tuple[MappedFile |
 
 
 def _is_unused(database: Database) -> bool:
-    """Check whether etcd created the database but never applied an entry to it."""
+    """Check whether etcd created the database but did not initialise it."""
     if set(database.buckets()) - {schema.META}:
         return False
     meta = database.bucket(schema.META)
@@ -264,8 +264,8 @@ def counts_without_commit(state: StoreState, entry: LogEntry) -> bool:
     """Check whether a WAL entry above the stored commit index should nevertheless be treated as committed. This applies
     in two cases:
 
-    * The cluster has a single member, so every entry is committed. etcd 3.6 and 3.7 often store a commit index that is
-      one below the last acknowledged entry.
+    * Only one member has started, so every entry is committed. etcd 3.6 and 3.7 often store a commit index that is one
+      below the last acknowledged entry.
     * The entry is one of the membership changes that bootstrap the cluster.
     """
     return state.cluster.is_single or (not state.cluster.is_founded and entry.kind is EntryType.CONF_CHANGE)

@@ -84,7 +84,7 @@ def is_database(head: bytes) -> bool:
 
 
 def packing(head: bytes, name: str) -> str:
-    """Return a file's compression, archive or encryption format, or an empty string if it has none."""
+    """Return a file's compression, archive or encryption format if supported, or an empty string."""
     if head.startswith((b"age-encryption.org/v1\n", b"-----BEGIN AGE ENCRYPTED FILE-----")):
         return AGE
     for magic, kind in _MAGIC:

@@ -57,15 +57,15 @@ class OpenedStore(Closing):
         in-memory database.
         """
         self.tail = tail
-        """The state after replaying the newer WAL entries, or None if there are none. Its index contains only the keys
-        that those entries touch.
+        """The state after replaying the newer WAL entries, or None if there are none. Its index may omit keys that
+        those entries do not touch.
         """
         self.findings = list(findings)
         """The problems detected while opening the files. Opening does not verify the database content."""
         self._files = list(files)
 
     def require_unchanged(self) -> None:
-        """Raise `SourceChanged` if any file has been modified since it was opened.
+        """Raise `SourceChanged` if a file that etcd has not locked was modified.
 
         Call this before publishing a file derived from this data.
         """
@@ -241,8 +241,8 @@ class OpenedStore(Closing):
         return f"{kind} {shown(self.path)} ({size_text(self.file_size)})"
 
     def leaf_numbers(self) -> Iterator[int]:
-        """Yield the page numbers of the `key` bucket's leaf pages in order. Only branch pages are read, and mapped
-        pages are released periodically.
+        """Yield the page numbers of the `key` bucket's leaf pages in order. Most leaves are not read, and mapped pages
+        are released periodically.
 
         In a very small database, the bucket is stored inline and has no leaf pages, so nothing is yielded. Use `pages`
         to read its records.

@@ -1,8 +1,8 @@
 """Decrypt and decompress a file one layer at a time until the database is reached.
 
 `open_file` uses this module, so every command that reads a snapshot accepts compressed and encrypted files. The result
-is written to an anonymous file, which other processes cannot open and which disappears when this process exits for any
-reason. The output size is limited because a small compressed file can expand to any size.
+is written to an anonymous file, which disappears when this process exits for any reason. The output size is limited
+because a small compressed file can expand to any size.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,7 +1,7 @@
 """Extract the snapshot from a zip or tar archive, for use by the `unpack` module.
 
-All other files are ignored, because RKE1 and many scripts add files such as certificates. An archive that contains more
-than one snapshot is rejected.
+All other files are ignored, because RKE1 and many scripts add files such as certificates. An archive with several
+snapshots is normally rejected.
 """
 
 import tarfile
@@ -69,10 +69,10 @@ class _IndexTooLargeError(RuntimeError):
 
 
 def snapshot_pieces(kind: str, source: BinaryIO, where: str) -> Iterator[bytes]:
-    """Yield the content of the only snapshot in an archive, in chunks. If the archive contains just one file, that file
-    is assumed to be the snapshot.
+    """Yield the content of the snapshot in an archive, in chunks. If the archive contains just one file, that file is
+    assumed to be the snapshot.
 
-    Raises `NoSnapshot` if the archive contains no snapshot, several snapshots or a data directory. Raises
+    Raises `NoSnapshot` if no single snapshot can be chosen or the archive contains a data directory. Raises
     `DecryptionFailed` for a password-protected zip file, and an exception from `compression.DAMAGE` if the archive is
     corrupt.
     """

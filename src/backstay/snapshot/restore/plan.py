@@ -64,7 +64,7 @@ class Changes:
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """The target directory for one member. `wal_directory` is None if the WAL is inside the data directory."""
+    """The target directory for one member. `wal_directory` is None if the WAL is in its default location."""
 
     name: str
     directory: Path
@@ -84,8 +84,8 @@ class PlannedMember:
 
 @dataclass(frozen=True, slots=True)
 class RestorePlan:
-    """A description of a restore: its source, its targets and all changes. IDs are hexadecimal, as etcd prints them,
-    and sizes are in bytes.
+    """A description of a restore: its source, its targets and all changes. Cluster and member IDs are hexadecimal, and
+    sizes are in bytes.
     """
 
     source: str
@@ -114,8 +114,8 @@ class RestorePlan:
     dropped_ttl: int = 0
     """The TTL threshold for dropping leases: those with this TTL or less are dropped. See `Changes.dropped_ttl`."""
     last_version_gap: int = 0
-    """The latest revision at which a key's version number skips a value, or 0 if there is no such gap. The restore
-    removes these gaps.
+    """The latest revision at which a key's version history has a gap, or 0 if there is no such gap. The restore removes
+    these gaps.
     """
 
 

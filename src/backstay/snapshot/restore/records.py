@@ -1,6 +1,6 @@
 """Produce the buckets of a restored database by applying the required and requested changes to the source.
 
-`database` passes these buckets to the `formats.bbolt` builder. The source is read once, and only the small buckets are
+`database` passes these buckets to the `formats.bbolt` builder. The source is streamed, and only the small buckets are
 held in memory. As in etcd, unknown buckets and entries are preserved.
 
 * `alarm` is emptied if `clear_alarms` is set.

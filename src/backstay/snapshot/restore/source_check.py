@@ -76,7 +76,7 @@ class SourceFacts:
     sha256: str = ""
     """The hex-encoded SHA-256 against which the source is verified, or an empty string if there is none."""
     last_version_gap: int = 0
-    """The highest revision at which a key's version number skips a value, or 0 if no key has such a gap."""
+    """The highest revision at which a key's history has a gap, or 0 if no key has such a gap."""
 
 
 def open_source(
@@ -121,7 +121,7 @@ def _missing_trailer(path: Path, missing_bytes: int) -> errors.BackstayError:
 
 
 def data_directory_of(path: Path) -> Path | None:
-    """Return the data directory that contains the database file `path` (`DIR/member/snap/db`), or None if it is not in one."""
+    """Return `DIR` if `path` is the database file `DIR/member/snap/db` and `DIR/member/wal` exists, or None otherwise."""
     whole = path.absolute()
     if whole.name != "db" or whole.parent.name != "snap" or whole.parent.parent.name != "member":
         return None
@@ -221,7 +221,7 @@ def facts_of_contents(
     contents: Contents, *, description: str, file_size: int, revision: Revision, compact_revision: Revision
 ) -> SourceFacts:
     """Describe a source using only what is known without reading its records. The checksum is reported as correct
-    without being checked, because that check is done only by `examine`.
+    without being checked, so it must be verified separately.
     """
     return SourceFacts(
         description=description,

@@ -120,8 +120,8 @@ class _Filling:
     def fill(
         self, directory: Path, wal_dir: Path | None, member: Member, *, copy_of: Path | None = None
     ) -> RestoreResult | None:
-        """Write the database and WAL under `directory`. If `copy_of` is set, copy that database instead of building
-        one, and return None.
+        """Write the database and any WAL under `directory`. With `copy_of`, copy that database instead of building one,
+        and return None.
         """
         member_directory = directory / "member"
         snap = member_directory / "snap"

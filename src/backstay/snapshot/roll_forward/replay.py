@@ -1,7 +1,7 @@
 """Apply WAL entries to a database, yielding the new records instead of storing them.
 
 The WAL can be larger than the memory available on a failing host. Later entries depend only on the latest record of
-each key, so only that record's metadata and the position of its value in the WAL are kept.
+each key, so normally only that record's metadata and the WAL position of its value are kept.
 """
 
 import struct

@@ -3,7 +3,7 @@ written as a snapshot while the replay runs.
 
 The three public functions share most of their arguments:
 * `backup`: an open snapshot file
-* `adopt_log`: whether to apply uncommitted WAL entries too, as when opening a data directory
+* `adopt_log`: whether to apply uncommitted WAL entries too, unless corruption follows them
 * `archive`: the change archive's records from after the backup, in order
 
 Each function may raise `RollForwardUnproven`, `SourceChanged` or, if the backup is corrupt, `FormatError`.

@@ -1,7 +1,7 @@
 """Recover data from the WAL during a salvage.
 
-If the WAL contains the database's entire history, all data is taken from the WAL. Otherwise, the WAL supplies only lost
-and newer records.
+If the WAL contains the database's entire history, the whole WAL is replayed. Otherwise, the WAL supplies only lost and
+newer records.
 """
 
 from collections.abc import Iterable

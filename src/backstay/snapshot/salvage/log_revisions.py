@@ -7,8 +7,8 @@ is called an anchor. Between two anchors, each successful write created the next
     pages      17: a                           21: e      three writes for revisions 18, 19 and 20
 
 There are often more writes than revisions, because a transaction whose comparison fails does not create a revision, and
-neither does deleting a key that does not exist. Other writes to the same keys can reveal which writes had no effect. A
-write whose outcome remains ambiguous is not recovered.
+neither does deleting a key that does not exist. Other writes to the same keys can reveal which writes had no effect.
+Failing that, revisions are estimated where possible.
 
 The records of a transaction can span several pages. Any one of them makes the transaction an anchor, and the WAL
 supplies the rest.
@@ -35,8 +35,8 @@ class Recovered(NamedTuple):
     items: list[Item]
     last: Anchor | None
     explained: frozenset[int] = frozenset()
-    """The lost revisions for which the corresponding write was found in the WAL. This includes revisions whose records
-    have since been compacted.
+    """The revisions that were matched exactly to a write in the WAL. This includes revisions whose records have since
+    been compacted.
     """
     estimated: int = 0
     """The number of records whose revision could only be estimated. A failed write does not create a revision, and it
@@ -130,8 +130,8 @@ def _writes_between(
     revisions are already known. Return the mapping and whether it is exact.
 
     The mapping is exact if there are as many successful writes as revisions between the anchors. Otherwise, revisions
-    are counted forwards from `before` and backwards from `after`. Each count stops at the first write that may have
-    failed.
+    are counted forwards from `before` and backwards from `after`. Each count stops at the first write without
+    `is_sure`.
     """
     writes = list(logged.between(before.index + 1, after.index - 1))
     needed = after.main - before.main - 1 if before.main >= 0 else -1

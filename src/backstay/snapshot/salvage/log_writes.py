@@ -100,7 +100,7 @@ def _writes(operation: Operation) -> bool:
 
 
 def _changes(operations: Iterable[Operation]) -> tuple[Change, ...]:
-    """Return the changes made by `operations`, or an empty tuple if the WAL entry does not fully specify their keys and values."""
+    """Return the changes made by `operations`, or an empty tuple if any is a nested transaction or is not fully specified."""
     changes = []
     for put, deletion, nested in ((operation.put, operation.delete_range, operation.txn) for operation in operations):
         if put is not None and not (put.ignore_value or put.ignore_lease):

@@ -7,10 +7,10 @@ At or below the compact revision, a missing record may have been removed by comp
 the B+ tree instead: a branch page contains the first revision of each unreadable leaf page, and a partly readable page
 contains the revisions of its records.
 
-The key of a lost record is known in these cases:
+The key of a lost record may be known if:
 
 * The record created the key, and a later record of that key has survived.
-* The WAL contains the write.
+* A later WAL transaction refers to it.
 * Only the record's value is corrupt.
 """
 

@@ -1,9 +1,10 @@
 """Detect large values that have been partly overwritten. bbolt does not checksum values, so this is a heuristic.
 
 A record larger than a page continues on overflow pages, which have no header. If one of them is overwritten with
-another page, zeros or random data, it still looks like part of the value. A block is considered overwritten if:
+another page, zeros or random data, it still looks like part of the value. A block is normally considered overwritten
+if:
 
-* it starts with a page header, which overflow pages do not have;
+* it starts with a page header that matches its position;
 * it consists of one repeated byte and its neighbours do not; or
 * it is random data surrounded by text, or zeros of any length next to plain text.
 
@@ -17,8 +18,8 @@ from backstay.formats.bbolt import Buffer, layout
 
 _TEXT = bytes([*range(0x20, 0x7F), *b"\t\n\r"])
 _LEAST_BYTES, _LEAST_IN_TEXT = 64, 8
-"""The size in bytes of the smallest detectable corrupt block: `_LEAST_IN_TEXT` within plain text, and `_LEAST_BYTES` in
-other data.
+"""The minimum size in bytes for detecting a block of random data: `_LEAST_IN_TEXT` within plain text, and
+`_LEAST_BYTES` in other data.
 """
 _MOSTLY_TEXT, _NOISE = 0.25, 0.5
 """Thresholds for the proportion of non-text bytes. Kubernetes objects stay below `_MOSTLY_TEXT`, whereas random data is

@@ -61,7 +61,7 @@ class Damaged(NamedTuple):
 
 
 class _Stray(NamedTuple):
-    """A sequence of records on page `number`, which is unreachable from the B+tree. Corruption can split a page into
+    """A sequence of records on page `number`, which is normally outside the B+tree. Corruption can split a page into
     several sequences, indexed by `piece`.
     """
 
@@ -108,7 +108,7 @@ class PageRecords:
             self._places.append(len(self._leaves))
             self.holes.append(Hole(last + b"\0", None, 0, f"read using {roots.found_by}"))
         self.last_key = last
-        """The bbolt key of the latest record in the tree, or empty if the tree has no records."""
+        """The bbolt key of the latest readable record in the tree, or empty if there is none."""
         # An inline bucket has no pages of its own.
         self._leads_everywhere = roots.keeps_its_pages or 0 in self._leaves
 
@@ -211,8 +211,8 @@ class PageRecords:
 
     @cached_property
     def _strays(self) -> list[_Stray]:
-        """The readable leaf pages that are not linked from the B+tree, but may contain records from the tree's
-        unreadable parts. They are sorted by their first record.
+        """The readable leaf pages, normally outside the B+tree, that may contain records from the tree's unreadable
+        parts. They are sorted by their first record.
         """
         strays = []
         holes = self.holes if self._leads_everywhere else [_EVERYTHING]
@@ -238,8 +238,8 @@ class PageRecords:
         return in_order(found, self._database.page_size, b"", None, is_revision)
 
     def _in_hole(self, hole: Hole) -> Iterator[Item]:
-        """Recover the records of the unreadable key range `hole` from pages that are no longer linked into the B+tree.
-        The records of all such pages are merged in key order.
+        """Recover the records of the unreadable key range `hole` from other pages, normally outside the B+tree. The
+        records of all such pages are merged in key order.
         """
         waiting = [candidate for candidate in reversed(self._strays) if _meet(candidate.first, candidate.last, hole)]
         # A heap with one item per page: (next record's key, page, next record, remaining records).

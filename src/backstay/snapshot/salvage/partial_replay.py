@@ -91,7 +91,7 @@ def replay_tail(
 
 
 def expected_revision(log: LogRemains) -> int:
-    """Return a lower bound for the revision at the start of the WAL, inferred from transaction comparisons."""
+    """Estimate the revision at the start of the WAL from transaction comparisons."""
     newest, written = 1, 0
     for body in logged_requests(log.entries(log.first_index)):
         if isinstance(body, requests.Txn):

@@ -61,7 +61,7 @@ def _records(salvage: Salvage) -> Iterator[Element]:
 
 
 def _elements(salvage: Salvage) -> Iterator[BucketElement]:
-    """Yield the elements of all buckets except `key`. Lost buckets are recreated empty, as in a new database."""
+    """Yield the elements of all buckets except `key`. Lost buckets are recreated, most of them empty."""
     entries = {name: dict(salvage.entries.get(name, {})) for name in {*schema.BUCKETS, *salvage.entries} - {schema.KEY}}
     leases = entries[schema.LEASE]
     for lease in set(salvage.tally.leases.values()) - {0}:

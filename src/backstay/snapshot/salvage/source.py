@@ -1,7 +1,7 @@
 """Open a corrupt snapshot (optionally compressed or encrypted), bare `db` file or data directory for salvage.
 
-Other commands reject a database that has no valid meta page or does not match its WAL, but salvage accepts it. The
-files are mapped read-only and locked so that etcd cannot write to them.
+Most commands reject a database that has no valid meta page or does not match its WAL, but salvage accepts it. The files
+are mapped read-only and locked so that etcd cannot write to them.
 """
 
 import hashlib

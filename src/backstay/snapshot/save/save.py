@@ -1,4 +1,4 @@
-"""Receive a snapshot, verify it and publish the file. A failure does not leave a file behind.
+"""Receive a snapshot, verify it and publish the file. A failure never leaves a partial file.
 
 The stream, member hashes, disk and clock are injected so that tests can make each step fail.
 """
@@ -69,7 +69,7 @@ class SnapshotSource:
     has_quorum: bool = True
     """Whether `revision` was obtained with a linearizable read."""
     is_alone: bool = True
-    """Whether this is known to be the only member of the cluster. Otherwise, a proxy or load balancer may route each
+    """Whether this appears to be the cluster's only voting member. Otherwise, a proxy or load balancer may route each
     call to a different member.
     """
 
@@ -130,7 +130,7 @@ def save(
     records for the backup, where possible, and returns the result in the report's `classification` field.
 
     May raise `TargetExists`, `TargetUnwritable`, `TargetFull`, `InputOutput`, `StreamBroken`, `SnapshotInvalid`,
-    `MembersDisagree` or any error from the stream. An error does not leave a file behind.
+    `MembersDisagree` or any error from the stream. An error never leaves a partial file.
     """
     disk, clock, progress = disk or LocalDisk(), clock or SystemClock(), progress or SilentProgress()
     began = clock.monotonic()
@@ -250,8 +250,8 @@ def _prove_backup(
 ) -> SaveProof:
     """Verify a snapshot that will be stored as a backup.
 
-    Unlike the check for an ordinary snapshot file (`_prove`), this avoids pausing etcd's writes if the database is
-    large. It also tolerates diverged members, provided that the snapshot matches the largest group of members.
+    Unlike the check for an ordinary snapshot file (`_prove`), this normally avoids pausing etcd's writes if the
+    database is large. It also tolerates diverged members if the snapshot matches the largest group of members.
     """
     is_small = path.stat().st_size <= _QUICKLY_HASHED_BYTES
     history = HashHistoryFile(state, source.cluster_id)

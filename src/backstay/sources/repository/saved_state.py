@@ -12,7 +12,7 @@ class Omission(NamedTuple):
 
     reason: str
     is_known: bool = True
-    """Whether newer changes are known to exist. This is False if a repository could not be checked."""
+    """Whether newer changes are assumed to exist. False if a repository could not be checked."""
     code: str = ""
     """The code of the underlying error or finding, if there is one."""
 

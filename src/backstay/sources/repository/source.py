@@ -1,9 +1,9 @@
 """Reads keys from a backup in a repository, at its latest revision or at an older revision selected by the user.
 
 A backup's records are stored in several sorted data files. Each file consists of independently readable frames, and its
-footer lists the first key of each frame. Looking up a key therefore reads one frame per file, and a prefix scan reads
-only the frames that can contain the prefix. `Selection.seek` can narrow the scan further to many small ranges. Values
-are not written to disk in plaintext.
+footer lists the first key of each frame. A key lookup therefore usually reads one frame per file, and a prefix scan
+reads only the frames that can contain the prefix. `Selection.seek` can narrow the scan further to many small ranges.
+Values are not written to disk in plaintext.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -170,7 +170,7 @@ class RepositorySource(Closing):
         return ((_entry(fields, True), fields[_MAIN], fields[_TOMBSTONE]) for fields in found)
 
     def require_unchanged(self) -> None:
-        """Do nothing, because every object read from a backup is verified against the backup's digests."""
+        """Do nothing, because all data in a backup is authenticated when it is read."""
 
     def close(self) -> None:
         self._view.forget_frames()

@@ -4,9 +4,9 @@
     entry, type 0                 a request, applied atomically after alarms and permissions are checked
     entry, type 1 or 2            a membership change
 
-A request that modifies at least one key increments the revision by exactly one. A rejected request produces the same
-error message as in etcd and does not change the state, except that a lease checkpoint may be partly applied.
-`apply_entry` is used to replay a WAL, while the server engine calls `apply_request`.
+A request that modifies at least one key increments the revision by exactly one. A rejected request normally produces
+etcd's error message. It does not change the state, except that a lease checkpoint may be partly applied. `apply_entry`
+is used to replay a WAL, while the server engine calls `apply_request`.
 """
 
 from collections.abc import Callable

@@ -139,7 +139,7 @@ def get_role(access: AccessRules, request: requests.RoleGet) -> PermissionsAnswe
 
 
 def grant_permission(access: AccessRules, request: requests.RoleGrantPermission) -> None:
-    """Grant a permission to a role, or update the permission type if the role already has a permission for the same key range."""
+    """Grant a permission to a role. If the role already has a permission for the same key range, its type is normally updated."""
     given = request.permission
     if given is None:
         raise Refused(request_errors.PERMISSION_NOT_GIVEN)

@@ -18,8 +18,8 @@ from backstay.store.state import AccessRules, StoreState
 from backstay.text.values import LeaseId
 
 ROOT = "root"
-"""The name of the administrator user and of the role that has all permissions. The role exists implicitly even if it
-has not been created.
+"""The name of the administrator user and of the role that has all permissions. The role can be granted even if it has
+not been created.
 """
 
 

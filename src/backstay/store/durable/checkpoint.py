@@ -1,7 +1,7 @@
 """Checkpoints write the contents of the WAL to the base database file so that the WAL can be truncated.
 
-A full checkpoint runs in a child process and also defragments the database. After each of its steps, backstay and etcd
-3.4 or later can start from the directory (see etcd-files section 11.3):
+A full checkpoint defragments the database, normally in a child process. After each of its steps, backstay and etcd 3.4
+or later can start from the directory (see etcd-files section 11.3):
 
     step                                                         if the process is killed after this step
     1  a child builds db.tmp.checkpoint from entries up to N     readers ignore the file

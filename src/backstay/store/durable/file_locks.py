@@ -1,4 +1,4 @@
-"""Acquires the same file locks as etcd so that only one backstay or etcd process can use a data directory at a time.
+"""Locks the same files as etcd so that only one backstay or etcd process can use a data directory at a time.
 
 etcd locks `db` and every open WAL segment. The kernel releases a lock when its file is closed, even if the process is
 killed.

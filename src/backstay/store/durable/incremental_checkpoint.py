@@ -26,7 +26,7 @@ class BuiltBase(NamedTuple):
     database: Database
     base: Base
     soon_free_bytes: int = 0
-    """The total size in bytes of the pages that will be freed the next time the file is extended."""
+    """The approximate size in bytes of the pages that the next extension of the file will free."""
 
 
 def grow_base(store: DurableStore, addition: Addition) -> BuiltBase:

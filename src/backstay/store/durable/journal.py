@@ -2,8 +2,8 @@
 
 The engine applies requests before submitting them. Entries that arrive during an fsync are committed as the next group,
 with one write and one fsync. If a write or fsync fails, the in-memory state contains changes that may not be on disk,
-so the journal rejects all further calls and the process must exit. Writes are never retried, because after a failed
-fsync the kernel may report success for data that it has lost.
+so the journal rejects further writes and the process must exit. Writes are never retried, because after a failed fsync
+the kernel may report success for data that it has lost.
 
     Journal            the server's interface to the WAL
     wal_writer         encodes and writes groups of entries, in the Rust extension or in Python
@@ -42,8 +42,8 @@ class JournalStart:
 
 
 class Journal:
-    """Appends entries to the WAL in `directory`. `submit` must be called from a single thread; a background thread
-    performs the writes and fsyncs.
+    """Appends entries to the WAL in `directory`. Only one thread may submit entries; a background thread performs the
+    writes and fsyncs.
     """
 
     def __init__(
@@ -156,8 +156,8 @@ def _stopped(where: str, why: str) -> BackstayError:
 
 
 class NativeLogWriter:
-    """A WAL writer that uses the native extension to encode, write and sync entries without holding the GIL. In tests,
-    its disk operations go through the test's `StoreDisk` instead.
+    """A WAL writer that uses the native extension to write and sync entries without holding the GIL. In tests, its disk
+    operations go through the test's `StoreDisk` instead.
     """
 
     def __init__(self, segments: Segments, start: LogStart, explain: Explain) -> None:

@@ -8,7 +8,7 @@ backstay or by a single-member etcd.
     5  truncate any incomplete record at the end of the WAL and start the journal there
 
 An incomplete final record was never acknowledged, so it is removed and reported. Before modifying any existing file,
-`open_store` rejects any other corruption, a database that is newer than its WAL, and a directory from a multi-member
+`open_store` rejects other WAL corruption, a database that is newer than its WAL, and a directory from a multi-member
 cluster. In a single-member cluster, all complete entries are committed, even if the commit index in the WAL is lower
 (see etcd-files section 12).
 """
@@ -96,8 +96,8 @@ class DurableStore:
         self.findings = findings
         """The problems that were detected or repaired when the data directory was opened."""
         self.has_foreign_entries = has_foreign_entries
-        """Whether etcd, rather than backstay, wrote any of the WAL entries after the last checkpoint. This is
-        determined when the data directory is opened.
+        """Whether the WAL entries after the last checkpoint include a leader election by etcd. This is determined when
+        the data directory is opened.
         """
         self.disk = disk
         self.locks = locks
@@ -128,7 +128,7 @@ def open_store(directory: Path, *, disk: StoreDisk | None = None, options: Store
     """Open the data directory `directory`, initialising it if it has no `member` subdirectory yet.
 
     Raises `DirectoryInUse`, `DirectorySeveralMembers`, `DirectoryInconsistent`, `StoreKeyMissing` or a write error.
-    Corruption raises `LogInvalid` or `FormatError`, which include the file name and offset.
+    Corruption raises `LogInvalid` or `FormatError`, usually with the file name and offset.
     """
     _refuse_file(directory)
     disk, options = disk or LocalStoreDisk(), options or StoreOptions()

@@ -1,6 +1,6 @@
 """Selects the encryption key for the value of each etcd key, and decrypts stored values.
 
-A value is treated as encrypted if it starts with the prefix of one of the configured encryption keys, and as plaintext
+A value is treated as encrypted if it starts with the prefix of a configured encryption key, and normally as plaintext
 otherwise. Clients are therefore not allowed to write values with such a prefix, because the server would try to decrypt
 them. A client that attempts this is usually an API server configured with the same encryption key.
 """
@@ -109,7 +109,7 @@ class Sealing:
 
     def open(self, key: bytes, value: bytes) -> bytes:
         """Decrypt a stored value and return it as the client wrote it. Raises `Refused` if its encryption key has been
-        lost, and `FormatError` if the value has been modified.
+        lost, and `FormatError` if decryption fails.
         """
         if not value.startswith(MARK):
             return value

@@ -455,7 +455,7 @@ class Engine:
 
 def completed(body: Message, state: StoreState, random: Random, passwords: PasswordHashes | None) -> Message:
     """Return the request with the fields that the server has to generate. A lease grant without an ID gets a random ID,
-    and a plaintext password is replaced with its hash if `passwords` is given.
+    and a password that still needs hashing is hashed if `passwords` is given.
     """
     if isinstance(body, requests.LeaseGrant) and not body.id:
         lease = 0

@@ -25,7 +25,7 @@ class EngineOptions:
     compaction_step_keys: int = 2_000
     """The number of keys processed per `drop_history` call. With the default, a call takes a few milliseconds."""
     read_only: bool = False
-    """If true, all writes are rejected and leases do not expire. This mode is used to serve a backup."""
+    """If true, all writes are rejected and leases are never revoked. This is used to serve a backup."""
 
 
 class RequestResult(NamedTuple):

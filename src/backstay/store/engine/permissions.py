@@ -1,4 +1,4 @@
-"""Checks the permissions that are not checked when a WAL entry is applied. This covers calls that do not produce a WAL
+"""Checks the permissions that are not checked when a WAL entry is applied. This covers some calls that have no WAL
 entry, and requests that etcd checks only before applying them.
 
 The rules match the latest etcd releases. `apply.permissions` checks all other requests.
@@ -14,8 +14,8 @@ from backstay.text.values import LeaseId
 
 
 def check_rights(state: StoreState, identity: Login, body: Message) -> None:
-    """Raise `Refused` if `identity` is not authorised to make the request `body`. This covers the request types that
-    `apply.permissions` does not check.
+    """Raise `Refused` if `identity` is not authorised to make the request `body`. This covers only checks that
+    `apply.permissions` does not perform.
     """
     if not state.access.enabled:
         return

@@ -38,8 +38,8 @@ class SignedTokens:
     """A JWT token provider for a single signing method. Raises `ValueError` if the method is unknown or the keys do not
     match it.
 
-    Keys are PEM-encoded, except for the HS methods, which take the raw shared secret. As in etcd, `public_key` may be a
-    certificate. Without `private_key`, tokens can be verified but not issued.
+    The HS methods take the raw shared secret. The others take PEM-encoded keys and need `private_key` to issue tokens.
+    As in etcd, `public_key` may be a certificate.
     """
 
     def __init__(
@@ -75,7 +75,7 @@ class SignedTokens:
             raise ValueError(f"the key cannot be used with signing method `{method}`") from problem
 
     def issue(self, username: str, auth_revision: int, index: int) -> str:
-        """Issue a signed token for the user. Raises `Refused` if only a public key is configured."""
+        """Issue a signed token for the user. Raises `Refused` if no signing key is configured."""
         if self._private is None:
             raise Refused(request_errors.INVALID_TOKEN)
         expiry = int(self._clock.now().timestamp() + self._ttl)
@@ -94,12 +94,10 @@ class SignedTokens:
         return Login(username, revision) if isinstance(username, str) else None
 
     def forget_user(self, username: str) -> None:
-        """Do nothing. The user's JWTs are invalidated by the increase in the auth revision."""
+        """Do nothing. The increase in the auth revision makes the user's JWTs invalid for key-value requests."""
 
     def forget_all(self) -> None:
-        """Do nothing. JWTs do not need to be revoked, because the auth revision increases and that invalidates all
-        existing ones.
-        """
+        """Do nothing. The increase in the auth revision makes all existing JWTs invalid for key-value requests."""
 
 
 def _private_key(pem: bytes) -> Any:

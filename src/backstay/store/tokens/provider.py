@@ -9,8 +9,8 @@ class TokenProvider(Protocol):
     """Issues and validates auth tokens of one type."""
 
     def issue(self, username: str, auth_revision: int, index: int) -> str:
-        """Issue a new token. `index` is the current WAL index, which simple tokens include. Raises `Refused` if the
-        provider cannot issue tokens.
+        """Issue a new token. `index` is the current WAL index, which simple tokens include. May raise `Refused` if no
+        token can be issued.
         """
         ...
 

@@ -13,8 +13,8 @@ class WatchSpec(NamedTuple):
     """The parameters of a watch request. A `start_revision` of 0 watches for new events only, and a `watch_id` of 0
     lets the stream assign an ID.
 
-    If `sealed` is true, events contain the values as stored, without decryption, and the watch ends when the encryption
-    keys change.
+    If `sealed` is true, events contain the values as stored, without decryption, and a change of encryption keys may
+    end the watch.
     """
 
     key: bytes = b""
@@ -74,7 +74,7 @@ class WatchBatch(NamedTuple):
     events: tuple[WatchEvent, ...] = ()
     compact_revision: Revision | None = None
     unread: UnreadEvents | None = None
-    """A batch of events to be read later, in small steps. This is set instead of `events` if reading them all at once
+    """A batch of events to be read later, in small steps. This normally replaces `events` if reading them all at once
     would block the server.
     """
 

@@ -22,7 +22,7 @@ class Watcher:
     client cancels the watcher.
     """
     last_event: int = 0
-    """The sequence number of the last event for this watcher. Revisions with a single put do not update this field.
+    """The sequence number of the last event for this watcher. Puts queued by `publish_put` do not update this field.
     They update `RangeWatchers.last_event`, which all watchers of a key range share.
     """
     last_round: int = 0

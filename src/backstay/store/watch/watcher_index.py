@@ -28,7 +28,7 @@ class RangeWatchers:
 
     watchers: dict[Watcher, None] = field(default_factory=dict)
     last_event: int = 0
-    """The sequence number of the last put event that was sent to all watchers of the range."""
+    """The sequence number of the range's last event from `WatchHub.publish_put`."""
     _for_puts: tuple[WatcherGroup, WatcherGroup] | None = None
 
     def for_puts(self) -> tuple[WatcherGroup, WatcherGroup]:

@@ -1,8 +1,8 @@
 """Provide shell completion for files, repositories, `live`, clusters, backups and Kubernetes objects (see
 `kube_objects`).
 
-Completion must be fast and silent, so it returns no suggestions after an error or a two-second timeout. The command
-itself reports the error when it is run.
+Completion must be fast and silent, so errors are ignored and lookups time out after two seconds. The command itself
+reports any error when it is run.
 """
 
 from collections.abc import Callable, Sequence

@@ -39,7 +39,7 @@ def made_site(
     keys: Sequence[Path] = (),
     show_secrets: bool = False,
 ) -> Site:
-    """Build the site for `source`, or for all clusters in backstay.toml if `source` is empty.
+    """Build the site for `source`, or for the clusters in backstay.toml if `source` is empty.
 
     Errors from opening a repository or the configuration are propagated.
     """

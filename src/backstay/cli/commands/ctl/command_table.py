@@ -1,7 +1,7 @@
 """The command table, click group and shared options of `backstay ctl`.
 
-Command names match etcdctl. As in `cli/command_table.py`, a module is imported only when its command runs, so that help
-and completion do not load gRPC.
+Command names match etcdctl. As in `cli/command_table.py`, a command's module is imported on demand, so that listing the
+commands does not load gRPC.
 """
 
 from typing import Any

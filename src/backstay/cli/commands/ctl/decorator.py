@@ -6,9 +6,9 @@ object.
     @number("--limit", help=...)
     def command(*, ctl: Ctl, words: tuple[str, ...], prefix: bool, limit: int) -> int | None: ...
 
-`words` contains the positional arguments. Each command checks the argument count itself, because etcdctl's error
-messages differ between commands. Responses are kept as protobuf messages because the `json` and `protobuf` formats
-print them directly.
+`words` contains the positional arguments. The decorator does not check their number, because etcdctl's error messages
+differ between commands. Responses are kept as protobuf messages because the `json` and `protobuf` formats print them
+directly.
 """
 
 import contextlib
@@ -128,9 +128,8 @@ class Ctl:
             ]
 
     def save_history(self, client: Client, revision: int, *, allow_unsaved: bool) -> None:
-        """Save any changes that are not yet in the change archive, because a compaction at `revision` would discard
-        them. Raise `CompactionRefused` if they cannot be saved, unless `allow_unsaved` is set. This step is skipped in
-        a dry run.
+        """Archive any unsaved changes, because a compaction at `revision` would discard them. If that fails, raise
+        `CompactionRefused` unless `allow_unsaved` is set or etcd is low on space. This step is skipped in a dry run.
         """
         if not self.dry_run:
             override = ALLOWED_BY_OPTION if allow_unsaved else ""
@@ -138,8 +137,8 @@ class Ctl:
             save_before_compaction(client.options, revision, environment, self.reporting, override=override)
 
     def defragment(self, member: Client) -> None:
-        """Defragment one member, using a client from `endpoint_clients`. Unlike etcdctl, raise `TargetFull` if there is
-        not enough disk space.
+        """Defragment one member, using a client from `endpoint_clients`. Unlike etcdctl, this may raise `TargetFull` if
+        disk space is low.
         """
         member.log_in()
         require_room_for_copy(member, host_root(invocation.current().environment))
@@ -210,7 +209,7 @@ def print_line(text: str, *, err: bool = False) -> None:
 
 
 def etcd_message(problem: errors.BackstayError) -> str | None:
-    """Return etcd's error message as etcdctl would print it, or None if the error did not come from etcd."""
+    """Return etcd's error message as etcdctl would print it, or None if it is not recognised."""
     if isinstance(problem, WatchCompacted):
         return _COMPACTED
     reason = problem.why

@@ -252,9 +252,7 @@ contains a space, and 12 otherwise.
 
 
 def find_message(text: str) -> Message | None:
-    """Return the known message that matches the pasted text, or None. General explanations take precedence over
-    host-specific ones.
-    """
+    """Return the known message that matches the pasted text, or None. General explanations normally outrank host-specific ones."""
     pasted = normalized(text)
     if signatures.is_harmless(pasted):
         return None

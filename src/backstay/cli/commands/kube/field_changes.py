@@ -16,7 +16,7 @@ _MOST_FIELDS = 10
 def without_secrets(
     identity: Identity, fields: Sequence[FieldChange], *versions: JsonObject | None
 ) -> Sequence[FieldChange]:
-    """Return `fields`, with the values redacted if any of the object's `versions` is a Secret."""
+    """Return `fields`, with secret values redacted if any of the `versions` is a Secret."""
     if not fields or not any(is_secret(identity, version) for version in versions):
         return fields
     values = SecretValues(*versions)

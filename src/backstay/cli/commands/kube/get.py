@@ -186,7 +186,7 @@ class _Reading:
         """The number of objects printed so far."""
 
     def groups(self) -> Iterator[tuple[Resource | None, Iterable[KubernetesObject]]]:
-        """Yield each resource type with a lazy iterable of its objects. Consecutive requests for the same type form one group."""
+        """Yield each resource type with an iterable of its objects. Consecutive requests for the same type form one group."""
         for resource, requests in itertools.groupby(self._question.requests, lambda asked: asked.resource):
             if resource is not None:
                 yield resource, itertools.chain.from_iterable(map(self._found, tuple(requests)))

@@ -5,8 +5,8 @@
     with kube.open(other, reporting, at="...") as second:  `at` overrides --at
     with kube.both(first, second, reporting) as (a, b):    opens two sources
 
-SOURCE is a snapshot file, a data directory, `live` or a repository (optionally `REPO@BACKUP`). --at selects a backup in
-a repository, or a revision in any other source.
+SOURCE can be a snapshot file, a data directory, `live` or a repository (optionally `REPO@BACKUP`). --at selects a
+backup if SOURCE is a set of backups, or else a revision.
 """
 
 from pathlib import Path

@@ -50,7 +50,7 @@ class Output:
         return self.form.comes_in_parts and self.listing.order is None
 
     def text(self, groups: Sequence[Group], objects: Objects, question: Question) -> Iterable[str]:
-        """Return the output for all groups as a sequence of chunks. Raise `Usage` if the template cannot be applied."""
+        """Return the output for all groups in chunks. Iterating raises `Usage` if the template cannot be applied."""
         if self.form.is_table:
             return self._table(groups, objects, question)
         every = itertools.chain.from_iterable(found for _, found in groups)

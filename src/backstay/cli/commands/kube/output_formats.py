@@ -78,7 +78,7 @@ def read_form(text: str) -> Form:
 
 
 def form_option(function: CommandBody) -> CommandBody:
-    """Add an -o option that accepts kubectl's output formats. The command receives it as its `form` argument."""
+    """Add an -o option for kubectl-style output formats. The command receives it as its `form` argument."""
     shown = collecting(
         ["--output", "-o", "output"],
         "output",
@@ -107,7 +107,7 @@ def text_of(
 ) -> Iterable[str]:
     """Render objects in any format other than a table, sorted by `listing`. Trailing newlines match kubectl's output.
 
-    Objects are streamed rather than kept in memory, unless a JSONPath template needs the whole list. If the template is
+    Objects are normally streamed, but sorting and some JSONPath templates need the whole list. If the template is
     invalid, iterating over the result raises `Usage`.
     """
     if form.name == "name":

@@ -272,15 +272,15 @@ def cautions(plan: Plan) -> list[str]:
 
 
 def needs_second_command(plan: Plan) -> bool:
-    """Check whether the plan advises the user to take some action and then rerun the command."""
+    """Check whether the user may need to take some action and then rerun the command."""
     return not plan.is_complete or any(
         step.fate is Fate.ELSEWHERE or (step.remedy and not _is_routine(step)) for step in plan.steps
     )
 
 
 def result_text(plan: Plan) -> str:
-    """Format the result of a restore. It shows the number of restored objects and then lists each object that is
-    missing, has a problem, differs from the backup or refers to an old UID.
+    """Format the result of a restore. It shows the number of restored objects and then lists objects that are missing,
+    have a problem, differ from the backup or refer to an old UID.
     """
     outcomes = Counter(step.outcome for step in plan.steps if step.problem or not _is_routine(step))
     added = _added_result(plan)

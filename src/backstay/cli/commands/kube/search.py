@@ -214,7 +214,7 @@ def _objects(
     history: bool,
     reads_secrets: bool,
 ) -> Iterator[KubernetesObject]:
-    """Yield the objects to search. An object is skipped without being decoded if its stored value cannot contain the
+    """Yield the objects to search. An object may be skipped without decoding if its stored value cannot contain the
     search text.
 
     When searching past versions, the `is_unread` callback is an additional filter: only the versions for which it

@@ -218,8 +218,8 @@ def solution(call: Call) -> None:
 
 
 def _begun() -> tuple[Practice, Current]:
-    """Return the user's `Practice` and the most recently started lab, even if it is not running. Raise `LabAbsent` if
-    no lab has been started.
+    """Return the user's `Practice` and the current lab, even if it is not running. Raise `LabAbsent` if there is no
+    current lab.
     """
     practice = output.practice()
     current = practice.current()

@@ -1,8 +1,8 @@
 """Implements `backstay recover` for Kubernetes distributions that have their own etcd restore commands.
 
 backstay prepares the restore file or setting and prints the commands, then exits with status 3 because the user still
-has to run them. The exception is a single-controller k0s cluster, which is recovered like any other host when the
-command runs interactively or with --apply.
+has to run them. However, a single-controller k0s cluster is normally recovered like any other host when the command
+runs interactively or with --apply.
 """
 
 import sys

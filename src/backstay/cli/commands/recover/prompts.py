@@ -225,8 +225,8 @@ def ask_for_name(call: Call, verb: str, name: str) -> str:
 
 
 def lockout_status(report: object) -> int:
-    """Return the exit status for a recovery that ended with a healthy cluster. The status still indicates a warning if
-    part of the backed-up control plane, such as its CAs and keys, was not restored.
+    """Return the exit status for a recovery that ended with a healthy cluster. The status may still indicate a warning
+    if part of the backed-up control plane, such as its CAs, was not restored.
     """
     is_locked_out = isinstance(report, RecoverReport) and report.pki is PkiAction.KEEP
     has_omissions = isinstance(report, RecoverReport | PkiReport) and bool(report.omissions)

@@ -1,8 +1,8 @@
 """Formats the plans and reports of `backstay recover` so that they fit an 80x24 terminal.
 
-A plan consists of a sentence that describes the problem, any warnings, and a summary. The summary has the same rows for
-every kind of recovery. `in_full` (-v) adds the steps, IDs, routine notices and alternative sources. They are printed
-above the summary so that the summary stays visible.
+Most plans consist of a sentence that describes the problem, any warnings, and a summary. Their summaries share the same
+main rows. `in_full` (-v) adds the steps, IDs, routine notices and alternative sources. They are printed above the
+summary so that the summary stays visible.
 """
 
 from collections.abc import Iterable, Sequence
@@ -100,7 +100,7 @@ def question(verb: str, other_sources: int = 0, *, in_full: bool) -> str:
 
 
 def name_question(verb: str, name: str, *, in_full: bool) -> str:
-    """Return the prompt that asks for the member name before a running member's data is discarded."""
+    """Return the prompt that asks the user to confirm by typing a member name."""
     text = f"To {verb[0].lower()}{verb[1:]}, type the member name {name}"
     with_hint = f"{text} (-v shows the steps)"
     return text if in_full or len(with_hint) > _LONGEST_QUESTION else with_hint
@@ -120,8 +120,8 @@ def restores_row(row: SourceRow, missing: int | None, *, own: str = "", host: st
 
 
 def _keys_text(keys: int, row: SourceRow | None) -> str:
-    """Format a restore source's key count. If the source includes a WAL, add "in total" so that the count is not
-    mistaken for the number of keys in the WAL alone.
+    """Format a restore source's key count. If a WAL was added to a backup, add "in total" so that the count is not
+    mistaken for the number of keys in the WAL.
     """
     return counted(keys, "key") + (" in total" if row is not None and row.added_log else "")
 
@@ -382,8 +382,8 @@ def join_details(report: JoinReport) -> list[str]:
 
 
 def stand_by_text(report: StandByReport, *, in_full: bool) -> str:
-    """Format the report of `recover --stand-by`. The report includes a --seen option, which the user must pass to
-    `recover` on the host that creates the new cluster.
+    """Format the report of `recover --stand-by`. The report includes a --seen option, which the user normally passes to
+    `recover` on the host that creates the cluster.
     """
     rows = [("On standby", report.host)]
     if in_full:

@@ -60,7 +60,7 @@ class RecoverRequest(NamedTuple):
 
     @property
     def may_want_only_pki(self) -> bool:
-        """Whether `--pki restore` was given without any option that selects the data to restore."""
+        """Whether `--pki restore` was given without a source, --at, --seen or --gone."""
         if not isinstance(self.mode, NewData) or self.mode.bootstrap.pki is not PkiWish.RESTORE:
             return False
         return not (self.source.text or self.source.sources.at or self.answers.seen or self.answers.gone)

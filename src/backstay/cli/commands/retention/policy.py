@@ -42,8 +42,8 @@ _LENGTH = re.compile(r"\d+ ?[a-z]+")
 class RetentionOptions:
     """The retention policy options from the command line. Omitted options are None or empty.
 
-    An empty `cluster` means all clusters. If `requires_copy` specifies a repository, a backup is deleted only if that
-    repository also contains it.
+    An empty `cluster` selects no particular cluster. If `requires_copy` specifies a repository, a backup is deleted
+    only if it also exists there.
     """
 
     keep: tuple[str, ...]

@@ -69,8 +69,8 @@ def undelete_backups(call: RepositoryCall, *, points: tuple[str, ...], everythin
 
 
 def _choose(copies: AllCopies, words: Sequence[str], now: datetime) -> list[Backup]:
-    """Return the backups to undelete: those specified in `words`, or all backups if `words` is empty. If a backup
-    exists in several repositories, only the copies that are marked for deletion are included.
+    """Return the backups to undelete: those specified in `words`, or all marked backups if `words` is empty. If a
+    backup exists in several repositories, only the copies marked for deletion are included.
 
     Raise `PointNotExpired` if a specified backup is not marked in any repository. If a repository could not be read,
     raise its error instead.

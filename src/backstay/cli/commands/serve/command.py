@@ -2,7 +2,7 @@
 server until it receives a signal.
 
 The settings are validated before anything is opened. If a port is in use, a certificate is invalid or the data
-directory is locked, the command exits without making changes. While running, the server logs to stderr in etcd's
+directory is locked, the command exits without changing the data. By default, the server logs to stderr in etcd's
 format.
 """
 

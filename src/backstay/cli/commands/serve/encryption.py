@@ -52,8 +52,8 @@ class StoreEncryption:
         return StoreOptions(sealing=read_store_keys(self.file), given_up=self.given_up)
 
     async def change_keys(self, server: OpenedServer) -> None:
-        """Reload the key file and apply it to the running server. Raise `StoreKeyMissing` if a required key is missing;
-        errors from `read_store_keys` are propagated.
+        """Reload the key file and apply it to the running server. A missing key may raise `StoreKeyMissing`; errors
+        from `read_store_keys` are propagated.
         """
         # Read the keys in a separate thread because a KMS plugin may take seconds to respond.
         server.change_keys(await asyncio.to_thread(read_store_keys, self.file))

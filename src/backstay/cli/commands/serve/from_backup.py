@@ -1,7 +1,7 @@
 """Implements `backstay serve --from`. A snapshot or data directory is served directly; a backup in a repository is
 first restored to a temporary file.
 
-Messages are written to the server's log. The repository is closed before the server starts.
+Messages go to stderr or the server log. The repository is closed before the server starts.
 """
 
 import logging

@@ -41,7 +41,7 @@ _STREAMS = ("default", "stderr", "stdout")
 
 
 class EtcdFormatter(logging.Formatter):
-    """Formats each log record as a single line in etcd's JSON or console format."""
+    """Formats each log record in etcd's JSON or console format."""
 
     def __init__(self, layout: LogFormat) -> None:
         super().__init__()

@@ -278,8 +278,8 @@ def _strangers(cleanup: Cleanup) -> list[str]:
 
 
 def _open(location: str, access: Access, stack: ExitStack) -> Destination | Arrival:
-    """Open a destination. If its storage is unavailable, return the failure instead of raising it, so that an unmounted
-    disk does not prevent backups to the other destinations.
+    """Open a destination. If its disk is not mounted, return the failure instead of raising it, so that it does not
+    prevent backups to the other destinations.
     """
     try:
         return stack.enter_context(opened_plain_destination(location, access))

@@ -37,7 +37,7 @@ class Printable:
     json: Callable[[], object] | None = None
 
     def text(self, form: EtcdFormat) -> str | None:
-        """Render the response without a trailing newline. Return None if etcdctl does not support the format, or if the
+        """Render the response without its final newline. Return None if etcdctl does not support the format, or if the
         format is `protobuf`, which is not text.
         """
         if form is EtcdFormat.SIMPLE:

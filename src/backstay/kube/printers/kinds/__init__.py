@@ -1,3 +1,3 @@
-"""Table columns for the built-in kinds, with one module per topic and one tuple of columns per resource. Other kinds
-show only the name and creation time.
+"""Table columns for most built-in kinds, with one module per topic and one tuple of columns per resource. The rest show
+only the name and creation time.
 """

@@ -1,7 +1,7 @@
 """Table columns for pods, including the `Status` column, which is derived from the phase, conditions and container
 states.
 
-The status comes from the first of the following that applies:
+The status normally comes from the first of these that applies:
 
 * `Terminating` or `Unknown`, if the pod is being deleted and has not finished.
 * The state of the init container that is blocking the pod.
@@ -40,9 +40,7 @@ class PodState(NamedTuple):
     word: str
     restarts: int
     last_restart: str
-    """The time at which the most recently restarted container last terminated, or an empty string if no container has
-    restarted.
-    """
+    """The latest termination time among the restarts counted in `restarts`, or an empty string if there are none."""
 
 
 def pod_state(pod: JsonObject) -> PodState:

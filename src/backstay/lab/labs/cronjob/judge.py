@@ -1,6 +1,6 @@
 """Success conditions for the `cronjob` lab: the job has saved a backup, and it reports failure if it cannot save one.
 
-Each condition is a function that returns an empty string if it is met, otherwise a one-sentence diagnosis.
+Each condition is a function that returns an empty string if it is met, otherwise a short diagnosis.
 """
 
 import json

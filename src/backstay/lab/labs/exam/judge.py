@@ -1,6 +1,6 @@
 """Success conditions for the `exam` lab, with diagnoses of common mistakes.
 
-Each condition is a function that returns an empty string if it is met, otherwise a one-sentence diagnosis.
+Each condition is a function that returns an empty string if it is met, otherwise a short diagnosis.
 """
 
 from pathlib import Path
@@ -54,7 +54,7 @@ def _elsewhere(scene: Scene, path: Path) -> str:
 
 @once
 def why_not_on_it(scene: Scene) -> str:
-    """Return the reason why etcd is not using the restored data directory, or an empty string if it is."""
+    """Return the reason etcd is not serving the restored data directory, or an empty string if it is."""
     if not file_status.exists(scene.path(PREVIOUS)):
         raise Unsolvable(f"{PREVIOUS} has been deleted")
     return why_not_on(scene, WANTED)

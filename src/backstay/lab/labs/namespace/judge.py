@@ -1,7 +1,7 @@
 """Success conditions for the `namespace` lab: the objects from Monday's backup are restored, and newer changes by other
 users are preserved.
 
-Each condition is a function that returns an empty string if it is met, otherwise a one-sentence diagnosis.
+Each condition is a function that returns an empty string if it is met, otherwise a short diagnosis.
 """
 
 from backstay.kube.compare import Change, ObjectChange
@@ -77,7 +77,7 @@ def _is_missing_or_edited(change: ObjectChange) -> bool:
 
 def _is_of_a_controller(obj: KubernetesObject) -> bool:
     """Check whether an object is normally created by a controller. `kube lost` reports such objects if they are
-    missing, but the lab has no controllers that could recreate them.
+    missing, but the lab cannot recreate all of them.
     """
     return obj.identity.resource == "replicasets" or left_out(obj.identity, obj.json, ExportContext()) is Left.MADE
 

@@ -1,6 +1,6 @@
 """Success conditions for the `quorum` lab: the three members form a single cluster that contains all 40 orders.
 
-Each condition is a function that returns an empty string if it is met, otherwise a one-sentence diagnosis.
+Each condition is a function that returns an empty string if it is met, otherwise a short diagnosis.
 """
 
 from backstay.errors import BackstayError

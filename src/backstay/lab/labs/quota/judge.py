@@ -1,6 +1,6 @@
 """Success conditions for the `quota` lab: space has been reclaimed, no alarm is active and no data has been lost.
 
-Each condition is a function that returns an empty string if it is met, otherwise a one-sentence diagnosis.
+Each condition is a function that returns an empty string if it is met, otherwise a short diagnosis.
 """
 
 from backstay.etcd.messages.results import MemberStatus

@@ -1,7 +1,7 @@
 """Success conditions for the `ransom` lab: the cluster is restored from the 02:00 backup, the intruder's access is
 removed and the intruder had no access during the repair.
 
-Each condition is a function that returns an empty string if it is met, otherwise a one-sentence diagnosis.
+Each condition is a function that returns an empty string if it is met, otherwise a short diagnosis.
 """
 
 import hashlib

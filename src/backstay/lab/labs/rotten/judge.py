@@ -1,7 +1,7 @@
 """Success conditions for the `rotten` lab: the cluster is restored from the newest complete backup, and the backup
 files are unchanged.
 
-Each condition is a function that returns an empty string if it is met, otherwise a one-sentence diagnosis.
+Each condition is a function that returns an empty string if it is met, otherwise a short diagnosis.
 """
 
 from backstay.errors.suggest import OWN, suggest
@@ -32,7 +32,7 @@ def answer(scene: Scene, word: str) -> str:
 
 @once
 def why_not_running(scene: Scene) -> str:
-    """Return the reason why etcd is not running on a restored data directory, or an empty string if it is."""
+    """Return the reason why etcd is not serving the data in var/lib/etcd, or an empty string if it is."""
     if not digest(scene, WHOLE):
         raise Unsolvable(f"{WHOLE} has been deleted")
     return why_not_on(scene, DATA)

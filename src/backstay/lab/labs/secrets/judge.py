@@ -1,7 +1,7 @@
 """Success conditions for the `secrets` lab: no plain-text password remains in etcd's current values, revision history
 or database file.
 
-Each condition is a function that returns an empty string if it is met, otherwise a one-sentence diagnosis.
+Each condition is a function that returns an empty string if it is met, otherwise a short diagnosis.
 """
 
 import base64
@@ -34,8 +34,8 @@ def answer(scene: Scene, word: str) -> str:
 
 @once
 def why_not_sealed(scene: Scene) -> str:
-    """Check that the API server encrypts new Secrets, and that every stored Secret is encrypted and can be decrypted to
-    its original content. Returns a diagnosis, or an empty string if the check passes.
+    """Check that the API server encrypts new Secrets, and that every stored Secret is encrypted and contains a lab
+    password once decrypted. Returns a diagnosis, or an empty string if the check passes.
     """
     if scene.running("etcd") is None:
         return why_no_etcd(scene)
