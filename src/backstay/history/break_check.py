@@ -190,8 +190,8 @@ class BreakCheck:
         # The change archive continues from the most recent backup, even an extra (unscheduled) one. Do not rely on
         # `found.last`, which may be an older regular backup that was chosen as the baseline for counting deleted keys.
         last = found.memory.remembered[-1] if found.memory.remembered else found.last
-        # A different revision history after an empty backup does not always mean data loss. If an earlier backup
-        # contains data, the member may have rejoined the cluster from which that backup was taken.
+        # If the last backup was empty, a change of revision history does not always mean data loss. The member may have
+        # rejoined its original cluster, whose data is in an earlier backup.
         if found.has_left_history and not all(backup.fingerprint().is_empty for backup in found.memory.remembered):
             return found
         if found.new.state.recoveries_since(last.state):  # An operator chose this data in a recovery.

@@ -142,8 +142,8 @@ def break_kind(hold_id: str, reason: str) -> BreakKind | None:
 
 
 def repeated_hold_id(original: str, point: str) -> str:
-    """Return the ID that repository format 1 gave to the copy of a retention hold (`original`) for a replacement backup
-    (`point`). It is used to recognise such copies.
+    """Return the ID that repository format 1 used when it copied the retention hold `original` to the backup `point`.
+    The ID is used to recognise such copies.
     """
     digits = hashlib.sha256(f"{original} {point}".encode()).hexdigest()[:16]
     return _break_hold_id(digits) if is_break_hold(original) else digits

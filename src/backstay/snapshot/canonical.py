@@ -202,7 +202,7 @@ class ReadBack(Closing):
         return whole
 
     def require(self) -> None:
-        """Wait for the read-back to finish, and raise `PointUnproven` if the file differs from what was built."""
+        """Wait until the written file has been read back, and raise `PointUnproven` if its content is not what was written."""
         self.sha256()
 
     def close(self) -> None:

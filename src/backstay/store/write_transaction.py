@@ -95,8 +95,8 @@ class WriteBatch:
         view = self if self._newest else self._state
         if (unread := self._postpone(request)) is None:
             return range_request.read_range(view, request)
-        # The rows will be read later, so only count the keys now. If the count is deferred too, restrict this read to a
-        # single key, which is enough to validate the request.
+        # The rows will be read later, so this request only counts the keys. If even the count can wait, read a single
+        # key, which is enough to validate the request.
         counted = replace(request, count_only=True, range_end=request.range_end if unread.is_counted else b"")
         return range_request.read_range(view, counted)._replace(unread=unread)
 

@@ -118,8 +118,8 @@ def _may_add_to(unread: Source, best: Source, state: ClusterState) -> bool:
     """Check whether an encrypted source may contain writes that are missing from the best source. The encrypted source
     (`unread`) cannot be read without a private key.
     """
-    # An encrypted backup that is combined with a member's WAL can add writes only if that WAL is ahead of the WAL on
-    # the best source's host.
+    # This source is an encrypted backup plus a member's WAL. It can contain more writes than the best source only if
+    # its WAL is ahead of the WAL on the best source's host.
     if unread.log is not None:
         return unread.log.last > state.member_on(best.host).log.last
     # If `best` has a complete WAL, it already contains every write that is in the change archive.

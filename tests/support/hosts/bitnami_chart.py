@@ -133,7 +133,7 @@ class BitnamiChart(SimulatedStatefulSet):
                 variables["ETCD_ROOT_PASSWORD"] = PASSWORD
             else:
                 variables["ETCD_ROOT_PASSWORD_FILE"] = f"{_HOME}/password"
-        # The startup script cannot restart pod 0 without `ETCDCTL_USER`, although the chart does not set it by default.
+        # The startup script needs `ETCDCTL_USER` to restart pod 0, but the chart does not set this variable by default.
         if variant is NEWEST:
             variables["ETCDCTL_USER"] = f"root:{PASSWORD}"
         self.container["env"][1:] = [{"name": name, "value": value} for name, value in variables.items()]

@@ -182,7 +182,7 @@ struct Cost {
     visits: usize,
     /// The CPU time per byte in the slowest step.
     nanoseconds: u64,
-    /// The memory that the server still holds after the last step, per byte sent.
+    /// The ratio of the memory that the server still uses after the last step to the number of bytes sent.
     memory: usize,
 }
 

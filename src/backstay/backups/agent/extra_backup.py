@@ -79,8 +79,8 @@ def archiving_copies(promised: Promised, copies: Sequence[RepositoryCopy]) -> Se
     """Return the repositories that do not need an extra backup after a deletion, because their change archive preserves
     the data.
 
-    Archiving from the timer is on by default, so it must not shorten the time for which deleted data can be restored.
-    Such an archive therefore counts only if it keeps data at least as long as an extra backup would.
+    An archive written by the timer replaces the extra backup only if it keeps the data at least as long. Otherwise,
+    this default feature would shorten the time for which deleted data can be restored.
     """
     if promised.changes_kept is None:
         return copies if promised.has_archive else ()

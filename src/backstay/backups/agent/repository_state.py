@@ -111,8 +111,8 @@ def latest_of(
 ) -> Latest:
     """Return the newest backup in `points` (sorted oldest first) and the latest recorded verification results.
 
-    `extra` backups never count as newest, because they could hide missed scheduled backups or make other destinations
-    appear to lag. Neither do `corrupt` ones, which are not `verified`.
+    Unscheduled (`extra`) backups are never chosen as the newest, because they could hide missed scheduled backups or
+    make other destinations appear to lag. Corrupt backups are not chosen either, and do not count as verified.
     """
     heads = Heads.of(points)
     own = [(fact, point) for fact in facts for point in fact.points if point.lineage in heads.lineages]

@@ -55,8 +55,8 @@ class _Shared:
 
 
 class Turns:
-    """Coordination of which host takes each backup during one scheduled run. Backups to the destinations in `failing`
-    are not normally left to another host, so that this host can detect when they work again.
+    """Decides which host takes each backup during one scheduled run. For the destinations in `failing`, this host
+    normally takes the backup itself, so that it can detect when they work again.
     """
 
     def __init__(

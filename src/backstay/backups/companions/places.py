@@ -1,8 +1,8 @@
 """Locate the control-plane files of a distribution on a host.
 
-Files are found through flags, mounts and settings where possible. The distribution's fixed paths add the files that
-none of these refer to. If a file is found in several ways, the first match determines its kind. This module reads
-configuration files, but not keys or certificates.
+Files are found through flags, mounts and settings where possible, and otherwise at the distribution's standard paths.
+If a file is found in several ways, the first match determines its kind. This module reads configuration files, but not
+keys or certificates.
 """
 
 import contextlib

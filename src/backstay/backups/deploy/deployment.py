@@ -169,9 +169,9 @@ def minutes_between_runs(interval: timedelta, rpo: timedelta) -> int:
 def timing_of(cron: Cron) -> tuple[int, timedelta]:
     """Return the polling interval in minutes and the run time limit for a tier that has a cron schedule.
 
-    The schedule is evaluated by `run` instead of the timer. It therefore has the same meaning everywhere, a failed
-    backup is retried promptly, and most schedule changes do not need new units. Five-minute polling works in every time
-    zone because all UTC offsets are multiples of five minutes.
+    The timer only polls, and `run` evaluates the schedule. This keeps the schedule independent of the scheduler's
+    syntax and lets a failed backup be retried promptly. It also means that most schedule changes do not need new units.
+    Five-minute polling works in every time zone because all UTC offsets are multiples of five minutes.
     """
     is_round = len(cron.minutes) == 1 and min(cron.minutes) % 5 == 0
     return 5 if is_round else 1, timedelta(hours=4 if len(cron.hours) == len(cron.minutes) == 1 else 1)

@@ -234,8 +234,8 @@ def _without_key(visit: Visit) -> Answer | None:
 
 
 def _frame(visit: Visit, before: State, after: State, first: Moment, last: Moment) -> dict[str, Any]:
-    """Return the template variables for the page header. If the comparison ends at the running etcd, the timeline marks
-    only its start.
+    """Return the template variables for the page header. When a backup is compared with the running etcd, only the
+    backup is marked on the timeline.
     """
     if last.is_running:
         ruler = ruler_of(visit, before, first, names=("from",))

@@ -192,11 +192,11 @@ def _with_used_key_first(text: str, values: Sequence[EncryptedValue]) -> str:
 
 
 def _with_oldest_key_first(text: str, values: Sequence[EncryptedValue]) -> str:
-    """Make all hosts encrypt with the same key when two aescbc keys have the same name. Otherwise, each host would keep
-    writing values that the others decrypt with the wrong key.
+    """Make all hosts encrypt with the same key if two different aescbc keys share a name. Otherwise, each host would
+    keep writing values that the others decrypt with the wrong key.
 
-    The key that encrypted the oldest value is moved to the front of the configuration, so that it is used for new
-    values. This is done even on hosts whose EncryptionConfiguration was not overwritten.
+    On every host, the key that encrypted the oldest value is moved to the front of the EncryptionConfiguration, so that
+    it is used for new values.
     """
     oldest = {resource: item for resource, item in sorted(values, key=lambda value: -value.item.mod_revision)}
     for resource, item in oldest.items():

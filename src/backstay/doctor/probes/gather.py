@@ -168,8 +168,8 @@ def _of_files(facts: Facts, search: Search, host: Host, progress: Progress) -> F
 def _of_host(
     asked: Facts, search: Search, probes: Probes, host: Host, clock: Clock, progress: Progress
 ) -> Facts | Unknown:
-    """Collect the facts about a host in three dependent phases: the members, the host itself, and additional
-    information from the backups.
+    """Collect the facts about a host in three phases, each of which depends on earlier results: query the members,
+    inspect the host, and read the backups.
     """
     progress.begin("querying the members", None)
     installed = probes.start("the processes", partial(_with_installation, asked, search, host, clock)).result_or_error()

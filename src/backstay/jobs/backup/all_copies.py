@@ -336,8 +336,8 @@ def _configured_accesses(access: Access, cluster: str) -> dict[str, Access]:
     """Return the configured destinations in order: the default repository, the clusters' other repositories, then their
     plain-file destinations.
 
-    Any other repository is skipped, because it may be a replica created by `backstay copy`, which must only be updated
-    from its source.
+    A repository that no cluster uses is normally skipped, because it may be a replica created by `backstay copy`, which
+    must only be updated from its source.
     """
     file = access.configuration_file()
     configuration = load(file)

@@ -164,9 +164,9 @@ class Evidence:
             if message is None:
                 self._since[name] = None
             else:
-                # Count a field as evidence only if it was added in a later release than its type. The age of the type
-                # itself is not evidence, because the names of nested types are not stored and the type may have existed
-                # earlier under another name.
+                # A field indicates the release only if it was added later than its type. The release that introduced
+                # the type is not used, because nested type names are not stored and the type may have existed earlier
+                # under another name.
                 young = {number: since for number, since in message.since_of_fields().items() if since > message.since}
                 self._since[name] = {
                     field.number: (

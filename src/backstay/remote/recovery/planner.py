@@ -522,8 +522,8 @@ def _locked_in(verdict: Verdict) -> list[Source]:
 def _source_of(preview: RecoverPlan, state: ClusterState, founder: str, *, has_own_log: bool) -> Source:
     """Return a `Source` that describes the data from which the new cluster will be created.
 
-    The source is never marked as a member's current data, because the assessment could then wrongly conclude that the
-    existing cluster can keep running.
+    It is never marked as a member's current data, because that could wrongly suggest that the existing cluster can keep
+    running.
     """
     member: MemberState = state.member_on(founder)
     own = state.data_of(member)

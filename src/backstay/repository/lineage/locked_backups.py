@@ -44,13 +44,12 @@ def key_needed(repository: Repository, locked: Manifest, purpose: str, *, at: st
 
 
 def of_other_history(points: Iterable[Manifest], locked: Sequence[Manifest], known: Manifest) -> Manifest | None:
-    """Return the newest undecryptable backup (from `locked`) that may belong to a different revision history than the
-    backup `known`, or None. Such a backup may use the same revision numbers for different changes. `points` must
+    """Return the newest backup in `locked` (the undecryptable backups) that may have a different revision history than
+    the backup `known`, or None. Such a backup may use the same revision numbers for different changes. `points` must
     include `known` and all of `locked`.
 
-    Being in the same chain of backups (lineage) does not rule this out. A host normally starts a new chain when it
-    detects that etcd was restored. However, it cannot detect the restore if its local state was lost or was reverted
-    together with etcd.
+    Even backups in the same chain (lineage) can have different histories. A host normally starts a new chain after etcd
+    is restored, but it cannot detect the restore if its own state was lost or reverted too.
     """
     if not locked:
         return None

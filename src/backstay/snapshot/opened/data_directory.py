@@ -47,7 +47,7 @@ def open_directory(
     `adopt_log`, uncommitted entries are applied too.
 
     Raises `DirectoryInconsistent` if the database and WAL do not match. To ignore the WAL in that case and use only the
-    existing database, set `database_alone`. Also raises `SourceUnknown` if `path` is not a data directory,
+    existing database, set `database_alone`. Other errors include `SourceUnknown` (not a data directory),
     `DirectoryInUse` and the errors of `open_file`.
     """
     member = member_directory(path)

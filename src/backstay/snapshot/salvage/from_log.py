@@ -55,8 +55,8 @@ def _apply_tail(salvage: Salvage, log: LogRemains) -> None:
     gone = _joined((missing.first, max(missing.first, missing.last or known.last)) for missing in known.missing)
     revision = Revision(max([known.last, compact, 1, *(last for _, last in gone)]))
     reaches_the_end = pages.reaches_the_end and applied is not None
-    # Also look for missing records in all revisions that a lost page covered. If an old copy of that page contains only
-    # part of a transaction, the revision appears complete when it is not.
+    # Also look for missing records in the whole revision range of each lost page. A stale copy of the page may contain
+    # only part of a transaction, which would make that revision appear complete.
     suspect = _joined([*gone, *(revisions_of(hole, known.last) for hole in pages.holes)])
     if suspect or not reaches_the_end:
         named = {damage.revision: damage.user_key for damage in pages.damaged.values() if damage.user_key}

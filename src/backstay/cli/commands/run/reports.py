@@ -220,7 +220,7 @@ def _needs_attention(outcome: CopyOutcome) -> bool:
 
 def agent_text(report: AgentReport, restored: RestoredPoint | None = None, *, every_repository: bool) -> str:
     """Format a backup agent's report as a summary line, followed by the repositories that need attention. With
-    `every_repository`, all repositories are listed.
+    `every_repository`, all repositories that have a result in this run are listed.
 
     `restored` is the result of the restore test in `run --test`.
     """
