@@ -1,8 +1,11 @@
-"""The chain of dependencies of a request, and the pure logic that follows it to the root cause of an outage.
+"""Root cause analysis for outages.
 
-    kubectl -> API server -> quorum -> member -> its process -> its disk and host
+A kubectl request passes through the following layers, each of which depends on the next:
 
-The same logic selects the root cause among the faults of one host and among the causes found by several hosts.
+    kubectl -> API server -> quorum -> member -> etcd process -> disk and host
+
+The root cause is normally the fault in the lowest broken layer. The same rules are used to diagnose a single host and
+to combine the diagnoses from several hosts.
 """
 
 from collections.abc import Iterable

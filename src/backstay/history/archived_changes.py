@@ -23,11 +23,10 @@ class ArchiveComparison:
         self._state = state
 
     def is_conclusive(self, end: int) -> bool:
-        """Check whether comparing etcd with the archive batch that ends at revision `end` makes it unnecessary to
-        compare the earlier batches.
+        """Check whether etcd has reached revision `end` and has not yet compacted it.
 
-        This is the case if etcd has reached that revision and has not compacted it. If etcd matches this batch, it must
-        then match the batches that lead up to it too.
+        If so, it is enough to compare etcd with the archive batch that ends at this revision, because a match implies
+        that the preceding batches match too.
         """
         return self._state.compact_revision < end <= self._state.revision
 

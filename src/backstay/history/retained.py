@@ -90,12 +90,11 @@ def _has_archive_of_break(name: str, catalogue: Catalogue) -> bool:
 
 
 def left_behind(repository: Repository, catalogue: Catalogue) -> dict[str, str]:
-    """Explain which backups cannot expire, and why. The result is keyed by backup ID.
+    """Find the backups that cannot expire because they were never compared with a later backup to check for data loss.
+    Return an explanation for each one, keyed by backup ID.
 
-    A backup normally cannot expire until a later backup has been checked against it for data loss. Two kinds of backup
-    that have not been compared are omitted:
-    * the last backup of a host that is only waiting for its turn to take the next one;
-    * backups that are on hold because of a history break.
+    A host's latest backup is not reported if the host is still waiting for its turn to take the next one. Backups that
+    are on hold after a suspected data loss (history break) are not reported either.
     """
     waiting = uncompared_points(repository, catalogue)
     held = _points_of(hold for hold in _break_holds(repository) if hold.release is None)

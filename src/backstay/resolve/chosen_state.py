@@ -44,7 +44,9 @@ class ChosenState:
     last_sequence: int
     """The sequence number of the newest manifest that was read from this restore point's chain of backups."""
     unread: tuple[Omission, ...] = ()
-    """Problems that may be hiding a newer restore point in this repository. The caller reports them with `report_unread`."""
+    """Reasons why this repository may contain a newer restore point than the one selected. The caller reports them with
+    `report_unread`.
+    """
     elsewhere: tuple[Omission, ...] = ()
     """Reasons why another repository may have a newer restore point. They have already been reported by `choose_copy`
     or `opened_repository`.

@@ -42,8 +42,10 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HistoryPart:
-    """A range of etcd's revision history, from revision `first` to the revision at which `objects` was opened. `time`
-    is when etcd was at that last revision. `source` is `live` for the running etcd, or the path of a snapshot.
+    """A range of etcd revisions that can be read from a single source.
+
+    `source` is either `live` (the running etcd) or the path of a snapshot. The range runs from `first` to
+    `objects.revision`, and `time` is the timestamp of the end of the range.
     """
 
     source: str

@@ -32,7 +32,9 @@ CREDENTIALS = {
 included.
 """
 _PARTS = {"AWS_SESSION_TOKEN": "AWS_ACCESS_KEY_ID", "AZURE_CLIENT_ID": "AZURE_CLIENT_SECRET"}
-"""Environment variables that are valid only together with a specific credential."""
+"""Environment variables that must come from the same source (the shell or the saved settings) as their provider's
+credentials. Each one maps to a variable in `CREDENTIALS`, which is used only to identify the provider.
+"""
 
 
 def merge_variables(given: Mapping[str, str], saved: Mapping[str, str]) -> dict[str, str]:

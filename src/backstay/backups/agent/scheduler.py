@@ -371,9 +371,9 @@ class Agent[Source]:
         return replace(plan, due=own, turn_of=host)
 
     def _may_skip(self, memory: CopyMemory, name: str, now: datetime) -> bool:
-        # Rely on another host's backup only if this host has recently taken one itself. Other hosts' backups cannot be
-        # fully trusted, because an attacker may have obtained a key or another cluster may use the same name. The limit
-        # is one day, or the time for every host to have a turn if that is longer.
+        # Every host must take its own backup periodically, even if other hosts' backups are up to date. Those backups
+        # could have come from an attacker with a stolen key or from another cluster with the same name. A host may skip
+        # backups for up to a day, or longer if the hosts take turns and a full rotation takes more than a day.
         longest = _ROUNDS_WITHOUT_OWN * self._promised.check_every
         if (hosts := self._turns.hosts(name)) > 1:
             longest = max(longest, hosts * self._promised.interval_of(name))

@@ -131,8 +131,8 @@ class Sender(Closing):
         return [entry for entry in unsent if not self.is_refused(entry.lineage, entry.root)]
 
     def is_refused(self, lineage: str, root: int) -> bool:
-        """Check whether archive batches based on the given backup are no longer uploaded, because they have diverged
-        from the batches already in the repository.
+        """Check whether uploads have been stopped for the archive batches that follow this backup. Uploads stop if the
+        local batches conflict with the batches already in the repository.
         """
         return (lineage, root) in self._refused
 

@@ -215,11 +215,11 @@ class RepositoryLedger:
             self._end(stored, _recovered(recovery), recovery.member)
 
     def record_return(self, hold: BreakHold, names: Sequence[str], new: LastBackup) -> None:
-        """Record that the data in this host's backups `names` is back in etcd, so that `hold` no longer needs to
-        protect them from deletion.
+        """Record that etcd again contains the data from the backups listed in `names`, so that the retention hold no
+        longer needs to protect them.
 
-        A hold can cover backups from several hosts. Each host releases its own backups, and the last host ends the hold
-        if authorised.
+        A hold can cover backups from several hosts, and each host reports only on its own. Once all the backups have
+        been reported, the hold is lifted, provided that this host has permission to do so.
         """
         holds = self._open_by_id()
         if (stored := holds.get(hold.id)) is None:

@@ -18,8 +18,8 @@ _MOST_KEPT = 64
 
 
 def remember_drilled(state_directory: Path, sha256: str, program: EtcdProgram, disk: Disk) -> None:
-    """Record that the database with this checksum passed a drill with `program`. Errors are ignored because they only
-    make a recovery slower.
+    """Record that the database with this SHA-256 passed a restore test (drill) with this etcd version, so that a
+    recovery can skip the test. Errors are ignored because, at worst, the test has to be repeated.
     """
     with contextlib.suppress(BackstayError, OSError):
         if sha256 and file_status.is_dir(state_directory) and not program.is_backstay:

@@ -233,10 +233,10 @@ def _heavy_requests(member: Vitals, members: Sequence[Vitals]) -> DiagnosedCause
 
 
 def _slow_network(member: Vitals, members: Sequence[Vitals]) -> DiagnosedCause | None:
-    """Detect a slow network connection to `member`.
+    """Check whether `member` has a slow network connection.
 
-    At least three members are needed to determine which end of a link is at fault. Round trips count only if both
-    directions are slow, because a process pause delays only one.
+    This requires at least three members, because with only two it is impossible to tell which one has the problem. Slow
+    peer round trips must be reported by both ends of a connection, to rule out a paused etcd process.
     """
     others = [other for other in members if other is not member]
     if len(others) < 2:

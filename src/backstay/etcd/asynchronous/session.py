@@ -104,7 +104,9 @@ class AsyncSession:
 
     @property
     def is_known_to_be_gone(self) -> bool:
-        """Whether the session is known to be lost or over, so that there is no need to query etcd."""
+        """Whether the session has ended or its lease is considered lost. This check uses only local state and does not
+        contact etcd.
+        """
         return self.is_over or (self.is_lost and (not self.is_inherited))
 
     async def wait_lost(self, timeout: float | None = None) -> bool:

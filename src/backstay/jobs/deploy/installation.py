@@ -95,7 +95,7 @@ class Setup:
 
 
 class Installation:
-    """The installation of a deployment on this host. `text` is the content that the host's backstay.toml will have afterwards."""
+    """Installs a deployment on this host. The `text` attribute contains the backstay.toml to be installed."""
 
     def __init__(self, setup: Setup, environment: Mapping[str, str], reporter: Reporter) -> None:
         self._setup = setup

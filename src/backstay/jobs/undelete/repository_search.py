@@ -298,10 +298,11 @@ class StateSearch:
         )
 
     def _with_earlier_deletions(self, choice: StateChoice, last: Accident, earlier: Iterator[Accident]) -> StateChoice:
-        """Offer alternative restore points for objects that were deleted more than once.
+        """Add alternative restore points to `choice` if an object was deleted more than once.
 
-        An object that the incident `last` deleted may also have been deleted earlier, when its content was different.
-        The restore points before the latest such incidents are added to `choice`.
+        An object may have been deleted, recreated with different content and then deleted again in the most recent
+        incident (`last`). The user may want the older version, so the restore points just before the earlier deletions
+        are offered too, up to a limit.
         """
         versions = {key: [loss] for key, loss in last.deletions.items()}
         self._sought = versions.keys()

@@ -188,9 +188,8 @@ def _text(value: Any) -> str:
 # --- OpenShift ---
 #
 # OpenShift wraps some lists and maps in a separate message, because protobuf does not distinguish an empty list from a
-# missing one. The JSON contains only the unwrapped value:
-#
-#     spec.triggers = {1 repeated DeploymentTriggerPolicy}      represented as a plain list
+# missing one. The JSON form has no such wrapper. For example, `spec.triggers` in a DeploymentConfig is a plain list in
+# JSON, but in protobuf it is a message whose `items` field contains the list.
 
 
 _FIELDS = {

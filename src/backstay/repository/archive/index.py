@@ -104,8 +104,8 @@ class BatchIndex:
         return self._by_hash.get(sha256)
 
     def last_of(self, point: Manifest) -> list[Blob]:
-        """Return the last archive batches after the backup `point`, which are those with the highest number. Batches
-        whose names contain a date instead of a number are ignored.
+        """Return the highest-numbered archive batch that follows the backup `point`. The result is a list because
+        several batches can have the same number. Old-style batches, which are named by date, are ignored.
         """
         own = self._numbered.get(point.sequence, ())
         highest = max((parts.number for parts, _ in own), default=0)

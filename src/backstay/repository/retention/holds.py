@@ -174,14 +174,12 @@ def release_hold(
 def read_holds(
     repository: Repository, *, only_breaks: bool = False, damage: list[errors.BackstayError] | None = None
 ) -> tuple[Hold, ...]:
-    """Return the retention holds, oldest first. With `only_breaks`, return only the holds that were placed because etcd
-    may have lost data (a history break).
+    """Return the retention holds, oldest first. If `only_breaks` is true, return only the holds placed after a
+    suspected data loss in etcd (a history break).
 
-    An invalid hold normally raises `ObjectDamaged`, `SignatureWrong` or `RepositoryNewer`. A corrupt hold is skipped if
-    an operator has acknowledged its loss.
-
-    To collect the errors for corrupt holds instead of raising them, pass a list as `damage`. This does not apply to a
-    hold whose ID shows that it was placed for a history break.
+    A corrupt hold raises `ObjectDamaged` or `SignatureWrong`, unless an operator has acknowledged the corruption. If a
+    `damage` list is given, these errors are appended to it instead, but they are still raised for history break holds.
+    A hold in a newer format raises `RepositoryNewer`.
     """
     listed = {blob.name.removeprefix(PREFIX): blob.modified for blob in repository.store.list(PREFIX)}
     named: dict[str, list[str]] = {}

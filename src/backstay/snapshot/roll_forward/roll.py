@@ -184,10 +184,11 @@ class _Roll:
         return self.report()
 
     def _build_compacted(self, snapshot: SnapshotFile, directory: Path) -> CanonicalFile:
-        """Build the result without the history that the cluster had compacted, which could otherwise push the database
-        over its quota.
+        """Build the database and compact it to the cluster's compaction revision, because the uncompacted database
+        could exceed etcd's quota.
 
-        The surviving records are known only after the replay, so all records are first written to a temporary file.
+        The uncompacted database is written to a temporary file first, because all changes must be replayed before it is
+        known which records to keep.
         """
         page_size = self._backup.database.page_size
         with NamelessFile(directory) as nameless:

@@ -55,8 +55,8 @@ class RetentionOptions:
     requires_copy: str
 
     def plan(self, repository: Repository, access: Access, reporting: Reporting, now: datetime) -> tuple[Plan, str]:
-        """Return the retention plan as of `now` and the source of its policy. Errors from reading `repository` or the
-        required second repository are propagated.
+        """Return the retention plan as of `now` and the source of its policy. Errors from reading `repository`, or the
+        repository specified with `--requires-copy`, are propagated.
         """
         configured = None if self.keep else configured_policy(access, self.cluster)
         policy = self._policy(DEFAULT if configured is None else configured.policy)
