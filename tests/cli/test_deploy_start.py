@@ -10,6 +10,7 @@ import pytest
 
 from backstay.backups.agent.journal import RunJournal
 from backstay.backups.deploy.deployment import Deployment
+from backstay.backups.deploy.systemd_install import start
 from backstay.cli.app import run
 from backstay.durable import LocalDisk
 from backstay.host import systemd
@@ -51,6 +52,12 @@ class Host:
 def make_unwritable(repository: Path) -> None:
     """Let every backup fail, even for root, because a file is in the place of the directory for its data."""
     (repository / RUNS).write_text("")
+
+
+def skip_first_backup(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Pretend that the service has taken a backup, for tests that are only about the installed files."""
+    monkeypatch.setattr(host.systemd, "start", lambda unit: None)
+    monkeypatch.setattr("backstay.remote.deployment.start", lambda *given: start(*given[:-1], lambda: True))
 
 
 @pytest.fixture
@@ -110,11 +117,11 @@ def test_a_first_backup_that_fails_shows_its_cause_and_the_timer_tries_again(hos
 def test_a_temporary_failure_that_systemd_counts_as_success_fails_the_deployment(
     host: Host, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    start = host.systemd.start
+    start_unit = host.systemd.start
 
     def start_during_another_run(unit: str) -> None:
         with RunJournal(host.root / "state", "etcd", LocalDisk()).lock(waits=True):
-            start(unit)
+            start_unit(unit)
 
     monkeypatch.setattr(host.systemd, "start", start_during_another_run)
     failed = host.run("deploy", "systemd", "--start", status=1)
@@ -138,7 +145,7 @@ def test_the_configuration_is_found_from_any_directory_and_another_one_is_not_re
     host: Host, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     link, file = host.root / "etc/backstay/backstay.toml", host.root / "backstay.toml"
-    monkeypatch.setattr(host.systemd, "start", lambda unit: None)
+    skip_first_backup(host, monkeypatch)
     host.run("deploy", "systemd", "--start", "--dry-run")
     assert not link.is_symlink()
     host.run("deploy", "systemd", "--start")
@@ -199,7 +206,7 @@ def test_without_systemd_another_command_is_suggested(host: Host, monkeypatch: p
 def test_a_removal_names_the_metrics_and_the_plain_secrets_that_stay(
     host: Host, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(host.systemd, "start", lambda unit: None)
+    skip_first_backup(host, monkeypatch)
     host.run("deploy", "systemd", "--start", "--metrics-dir", str(host.root))
     metrics = host.root / "backstay-etcd.prom"
     undo = host.root / "state/kube-restore/1.db"
@@ -213,7 +220,7 @@ def test_a_removal_names_the_metrics_and_the_plain_secrets_that_stay(
 def test_a_removal_stops_the_timers_and_keeps_edited_units_and_those_of_others(
     host: Host, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(host.systemd, "start", lambda unit: None)
+    skip_first_backup(host, monkeypatch)
     installed = host.run("deploy", "systemd", "--start", "--identity", "/operator.key")["units"]
     for name in ("backstay-etcd.timer", "backstay-etcd-2.timer"):
         (host.units / name).write_text("mine")
@@ -238,7 +245,7 @@ def test_a_removal_stops_the_timers_and_keeps_edited_units_and_those_of_others(
 def test_the_alert_unit_reports_only_what_the_run_could_not(
     host: Host, monkeypatch: pytest.MonkeyPatch, result: str, status: int, is_told: bool
 ) -> None:
-    monkeypatch.setattr(host.systemd, "start", lambda unit: None)
+    skip_first_backup(host, monkeypatch)
     host.run("deploy", "systemd", "--start")
     scripts = {
         "systemctl": f'case "$4 $5" in "Result backstay-etcd.service") echo {result};; ExecMainStatus*) echo {status};; esac',
@@ -286,7 +293,7 @@ def test_status_tells_of_a_slow_or_removed_timer_until_the_next_deployment(
         run(["status"], host.environment)
         return host.printed()
 
-    monkeypatch.setattr(host.systemd, "start", lambda unit: None)
+    skip_first_backup(host, monkeypatch)
     host.run("run", "--now")
     with monkeypatch.context() as earlier_release:
         earlier_release.setattr(Deployment, "timer_minutes", 5)
