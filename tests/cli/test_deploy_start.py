@@ -172,7 +172,9 @@ def test_only_a_process_that_has_exited_has_an_exit_status(code: str, status: in
     assert systemd.Systemd(systemctl).exit_status("backstay-etcd.service") == status
 
 
-def test_the_units_get_the_keys_of_the_storage_from_the_shell_and_no_other_variable(host: Host) -> None:
+def test_the_units_get_the_keys_of_the_storage_from_the_shell_and_no_other_variable(
+    host: Host, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """systemd ignores the first variable of a file with a byte-order mark."""
     configuration = host.root / "backstay.toml"
     unreachable = f"sftp://nas@127.0.0.1:{free_ports(1)[0]}/etcd"
@@ -183,7 +185,7 @@ def test_the_units_get_the_keys_of_the_storage_from_the_shell_and_no_other_varia
     file = host.root / "etc/backstay/backstay-etcd.env"
     host.run("deploy", "systemd", "--start", "--dry-run", **given)
     assert not file.exists()
-    host.systemd.start = lambda unit: None  # type: ignore[method-assign]
+    skip_first_backup(host, monkeypatch)
     host.run("deploy", "systemd", "--start", **given)
     assert file.read_text() == 'BACKSTAY_SFTP_PASSWORD="a\\"b\\$c"\n'
     assert file.stat().st_mode & 0o777 == 0o600
